@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -69,6 +70,9 @@ func (t *traceFlags) replay(names []string, stdout io.Writer) error {
 		}
 		if err != nil {
 			fmt.Fprintf(stdout, "  replay stopped: %v\n", err)
+			if errors.Is(err, recording.ErrDiffers) { // BuildID cannot tell builds apart that lack version control information
+				fmt.Fprintln(stdout, "  only pawlsim of the recorded node's own build can replay it")
+			}
 			result = errRunFailed
 			continue
 		}

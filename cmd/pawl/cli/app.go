@@ -49,6 +49,10 @@ type App struct {
 	profileFlag  string
 	profileInUse string // empty if config has nothing from a profile
 	parent       *App   // set by Fork
+
+	args []string // the command line
+	// rewriteAdvice keeps the commands that a text advises on the selected cluster. It is nil if they need no flag for that.
+	rewriteAdvice func(string) string
 }
 
 // New returns an App on these streams and environment. Control characters that it writes to a
@@ -98,16 +102,23 @@ func RequireSubcommand(cmd *cobra.Command) {
 // Execute runs a command line and returns the exit code.
 func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
+	a.args, a.rewriteAdvice = args, nil
+	stderr := a.Err // resolveConnection may wrap it
 	a.warnOfRepeatedTargets(root)
 	units.AcceptDays(root)
 	cmd, err := root.ExecuteContextC(ctx)
+	a.Err = stderr
 	if a.dialer != nil {
 		a.dialer.Close()
 	}
 	if err == nil {
 		return ExitOK
 	}
-	line := fmt.Sprintf("%s: %v", cmd.CommandPath(), err)
+	text := err.Error()
+	if a.rewriteAdvice != nil {
+		text = a.rewriteAdvice(text)
+	}
+	line := fmt.Sprintf("%s: %s", cmd.CommandPath(), text)
 	code := ExitFailure
 	var usage usageError
 	if errors.As(err, &usage) {
@@ -115,7 +126,7 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 		line += fmt.Sprintf("; see %s --help", cmd.CommandPath())
 	} else if a.profileInUse != "" {
 		// Not at the end, where many errors have a command to copy.
-		line = fmt.Sprintf("%s (profile %s): %v", cmd.CommandPath(), a.profileInUse, err)
+		line = fmt.Sprintf("%s (profile %s): %s", cmd.CommandPath(), a.profileInUse, text)
 	}
 	fmt.Fprintln(a.Err, strings.ReplaceAll(line, "\n", "; "))
 	return code
@@ -151,7 +162,11 @@ func (a *App) Print(value any, text func(w io.Writer)) error {
 		return encoder.Encode(value)
 	}
 	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
-	text(w)
+	if a.rewriteAdvice != nil {
+		text(terminal.Rewritten(w, a.rewriteAdvice))
+	} else {
+		text(w)
+	}
 	return w.Flush()
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 const (
@@ -47,9 +49,13 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 	}
 	name, err := a.selectProfile(cmd)
 	if err == nil && name != profile.None {
-		err = a.applyProfile(name, file != "")
+		err = a.applyProfile(cmd, name)
 	}
 	a.brokers = a.seeds()
+	if flag := a.targetFlag(cmd); flag != "" {
+		a.rewriteAdvice = addTarget(cmd.Root(), flag)
+		a.Err = terminal.Rewritten(a.Err, a.rewriteAdvice)
+	}
 	if a.profileInUse != "" && !isReadOnly(cmd) {
 		a.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(a.brokers, ",")))
 	}
@@ -94,16 +100,25 @@ func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
 
 func (a *App) profiles() profile.Store { return profile.Locate(a.Getenv) }
 
-// applyProfile fills in what a.config lacks. Beside a properties file it adds only the addresses, because a login has
+// applyProfile fills in what a.config lacks. Beside --command-config it adds only the addresses, because a login has
 // several spellings, of which the profile's might win.
-func (a *App) applyProfile(name string, onlyAddresses bool) error {
+func (a *App) applyProfile(cmd *cobra.Command, name string) error {
 	config, err := a.loadProfile(name)
+	if isCurrent := !cmd.Flags().Changed("profile") && a.Getenv(profile.Variable) == ""; err != nil && isCurrent {
+		return fmt.Errorf("%w; %s selects it, until you run pawl profile use none", err, a.profiles().CurrentFile())
+	}
 	if err != nil {
 		return err
 	}
-	if onlyAddresses {
+	if a.configFile != "" {
 		maps.DeleteFunc(config, func(key, _ string) bool { return key != serversKey && key != registryKey })
+	} else if a.Getenv("PAWL_COMMAND_CONFIG") != "" { // its login may be for another cluster
+		a.printNote("ignoring PAWL_COMMAND_CONFIG beside profile " + name + "; to use both, give the file with --command-config")
+		if a.config, err = loadClientConfig("", a.properties); err != nil {
+			return err
+		}
 	}
+	a.withholdRegistryLogin(cmd, name, config)
 	if a.config["sasl.jaas.config"] != "" {
 		delete(config, "sasl.username")
 		delete(config, "sasl.password")
@@ -111,6 +126,30 @@ func (a *App) applyProfile(name string, onlyAddresses bool) error {
 	maps.Copy(config, a.config)
 	a.config, a.profileInUse = config, name
 	return nil
+}
+
+// withholdRegistryLogin removes the registry's credentials from a profile if they would go to an address that it lacks.
+// As for the brokers, the command line must name both the profile and such an address.
+func (a *App) withholdRegistryLogin(cmd *cobra.Command, name string, saved clientConfig) {
+	flag := cmd.Flag("registry")
+	if flag == nil {
+		return
+	}
+	property := a.config[registryKey]
+	address := cmp.Or(flag.Value.String(), a.Getenv("PAWL_REGISTRY"), property)
+	// The registry's client sends credentials only to the servers in the property.
+	isConfined := saved[registryKey] != "" && cmp.Or(property, saved[registryKey]) == saved[registryKey]
+	isExplicit := cmd.Flags().Changed("profile") && (flag.Changed || property != "")
+	if address == "" || isConfined || isExplicit {
+		return
+	}
+	count := len(saved)
+	maps.DeleteFunc(saved, func(key, _ string) bool {
+		return key != registryKey && slices.Contains(registryclient.PropertyKeys, key)
+	})
+	if len(saved) < count {
+		a.printNote(fmt.Sprintf("profile %s does not list this registry; to send its login there, give both --profile and --registry", name))
+	}
 }
 
 func (a *App) loadProfile(name string) (clientConfig, error) {

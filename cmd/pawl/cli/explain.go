@@ -79,7 +79,7 @@ func (a *App) explainFirstRequest(addrs string, err error) error {
 		return a.explainAt(addrs, err, "")
 	}
 	advice := "if it requires TLS or SASL, give matching settings with --command-config or -X"
-	if a.configFile == "" && a.Getenv("PAWL_COMMAND_CONFIG") != "" {
+	if a.configFile == "" && a.profileInUse == "" && a.Getenv("PAWL_COMMAND_CONFIG") != "" {
 		advice += "; if it requires neither, unset PAWL_COMMAND_CONFIG"
 	}
 	return fmt.Errorf("%s closed the connection (%w): %s", addrs, err, advice)

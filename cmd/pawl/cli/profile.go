@@ -22,10 +22,11 @@ func profileCommand(a *App) *cobra.Command {
 which defaults to ~/.config, or to %APPDATA% on Windows.
 
 A command uses --profile, PAWL_PROFILE or the current profile, in that order; the name none selects no profile.
--X overrides single properties, and a file from --command-config or PAWL_COMMAND_CONFIG replaces all but the addresses.
+-X overrides single properties, and --command-config replaces all but the addresses. PAWL_COMMAND_CONFIG is ignored
+beside a profile.
 If --brokers, PAWL_BROKERS or bootstrap.servers names the brokers, no profile applies; PAWL_REGISTRY does the same for
 pawl schema. A command that changes the cluster then rejects --profile. To send a profile's credentials to other
-addresses, give both --profile and --brokers.`,
+addresses, give both --profile and --brokers, or --profile and --registry.`,
 		Example: "  pawl profile create prod --brokers kafka-1:9092\n  pawl profile use prod",
 	}
 	RequireSubcommand(cmd)
@@ -145,10 +146,13 @@ func listProfiles(a *App) error {
 }
 
 func noteOverrides(a *App) {
-	for _, name := range []string{profile.Variable, "PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_REGISTRY"} {
+	for _, name := range []string{profile.Variable, "PAWL_BROKERS", "PAWL_REGISTRY"} {
 		if a.Getenv(name) != "" {
 			a.printNote(name + " is set, and overrides the current profile")
 		}
+	}
+	if a.Getenv("PAWL_COMMAND_CONFIG") != "" {
+		a.printNote("PAWL_COMMAND_CONFIG is set: it overrides a profile if it has bootstrap.servers, and is otherwise ignored beside one")
 	}
 }
 

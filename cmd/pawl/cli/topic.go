@@ -58,16 +58,6 @@ func (a *App) printChange(topic, verb, object string, o approval.Outcome) error 
 	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
 }
 
-// topicNames rejects a number after the first name, which is more likely meant as a partition or a count.
-func topicNames(cmd *cobra.Command, args []string) error {
-	for i, name := range args {
-		if _, err := strconv.ParseInt(name, 10, 32); err == nil && i > 0 {
-			return Usage("unexpected argument %q: if it is a topic, name it first", name)
-		}
-	}
-	return Positional("NAME")(cmd, args[:min(len(args), 1)])
-}
-
 // eachTopic is WithClient for each distinct name. It continues after an error that a broker returns for one topic,
 // but not after one that would make the others wait as well.
 func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Context, *kgo.Client, string) error) error {
@@ -100,7 +90,7 @@ func (a *App) topicCreate() *cobra.Command {
 	var configs []string
 	var ifNotExists bool
 	cmd := &cobra.Command{
-		Use: "create NAME...", Short: "Create topics", Args: topicNames,
+		Use: "create NAME...", Short: "Create topics", Args: a.topicNames,
 		Example: "  pawl topic create orders --partitions 3 --replication 3 --config min.insync.replicas=2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			parsed, err := parseSettings("--config", configs)
@@ -295,7 +285,7 @@ func (a *App) topicDescribe() *cobra.Command {
 	const short = "Show the partitions, offsets, sizes and configuration of topics"
 	cmd := &cobra.Command{
 		Use: "describe NAME...", Short: short, Long: short + ".\n" + sizesHelp,
-		Args: topicNames, Example: "  pawl topic describe orders",
+		Args: a.topicNames, Example: "  pawl topic describe orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
 				admin := a.Admin(client)
@@ -459,7 +449,7 @@ func (a *App) topicDelete() *cobra.Command {
 	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete NAME...", Short: "Delete topics and their records",
-		Args: topicNames, Example: "  pawl topic delete orders",
+		Args: a.topicNames, Example: "  pawl topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.Contains(args, metadata.Schemas) && !force {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+

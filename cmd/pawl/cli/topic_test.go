@@ -54,3 +54,32 @@ func TestADeletionDoesNotAdviseCreatingTheTopic(t *testing.T) {
 		p.refused(ExitFailure, "see pawl topic list", strings.Fields("topic "+line)...)
 	}
 }
+
+func TestSlipAmongSeveralNamesChangesNothing(t *testing.T) {
+	p := cluster(t)
+	p.ok("", "topic", "create", "kept")
+	before := p.ok("", "topic", "list")
+	for line, want := range map[string]string{
+		"create t --config retention.ms=7 days":                    "without a space",
+		"create t --config=retention.ms=12 h":                      "without a space",
+		"create --config retention.bytes=10 GiB t":                 "without a space",
+		"create t --config retention.ms=7 Tage":                    "after the value of --config",
+		"create t --config cleanup.policy=compact delete":          "after the value of --config",
+		"create t --config cleanup.policy=compact retention.ms=-1": "a flag of its own",
+		"create t retention.ms=-1":                                 "a flag of its own",
+		"create t --if-not-exists true":                            "name it first",
+		"create t a/b":                                             "characters other than",
+		"delete kept dry-run":                                      "name it first",
+		"delete kept profile test":                                 "name it first",
+		"delete kept \u2013dry-run":                                "characters other than",
+		"delete kept other,":                                       "characters other than",
+	} {
+		p.refused(ExitUsage, want, strings.Fields("topic "+line)...)
+	}
+	if after := p.ok("", "topic", "list"); after != before {
+		t.Errorf("the topics have changed:\n%s", after)
+	}
+	for _, line := range []string{"a b days --config retention.ms=1000", "--config retention.ms=1000 users profile", "--config retention.ms=7d d e"} {
+		p.ok("", strings.Fields("topic create "+line)...)
+	}
+}

@@ -77,6 +77,11 @@ func distinctCauses(problems []problem) (first []problem) {
 		}
 		seen[key] = true
 		counts[p.Kind]++
+		// The fencing is the headline of a node's absence, as in the console and the alerts.
+		isFencing := func(o problem) bool { return o.Kind == health.NodeFenced && key == [2]string{o.Cause, o.NextStep} }
+		if i := slices.IndexFunc(problems, isFencing); i >= 0 {
+			p = problems[i]
+		}
 		first = append(first, p)
 	}
 	return first

@@ -39,3 +39,14 @@ func TestConnectionLimitIsNotBlamedOnTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestFencingIsTheHeadlineOfAnAbsentVoter(t *testing.T) {
+	var r healthReport
+	for _, kind := range []health.Kind{health.VoterSilent, health.NodeFenced} {
+		r.Problems = append(r.Problems, problem{Kind: kind, Resource: health.Resource{Node: new(int32(3))}, Cause: "it is down", NextStep: "start it"})
+	}
+	var out strings.Builder
+	if r.print(&out); !strings.HasPrefix(out.String(), "node-fenced, node 3") {
+		t.Errorf("health prints:\n%s", &out)
+	}
+}

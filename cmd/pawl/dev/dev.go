@@ -56,6 +56,7 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
   pawl dev --set auto.create.topics.enable=false`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			terminal.SurviveBrokenPipes()
 			nodes, err := planNodes(count, listen, dataDir)
 			if err != nil {
 				return err

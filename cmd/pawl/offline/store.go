@@ -226,7 +226,7 @@ func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.
 		return nil
 	}
 	return fmt.Errorf("another copy served topics that this cluster has deleted, and all their objects would be erased: %s. "+
-		"To keep one, undelete it if it is in the trash, or copy the prefix and run pawl recover remote --from COPY --topic NAME in another cluster. "+
+		"To keep one, undelete it if it is in the trash, or copy the prefix and run pawl recover remote --from COPY --topic NAME --brokers OTHER in another cluster. "+
 		"To erase them here, run pawl recover store --give-up %s", strings.Join(deleted, ", "), strings.Join(deleted, ","))
 }
 

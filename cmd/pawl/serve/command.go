@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/cgroup"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
 // Command is `pawl serve`.
@@ -34,6 +35,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
   pawl serve --node-id 2 --listen 10.0.0.2:9092 --controllers 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			terminal.SurviveBrokenPipes()
 			out, err := newOutput(a.Out, a.Err, format)
 			if err != nil {
 				return err

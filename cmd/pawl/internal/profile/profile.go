@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const (
@@ -22,8 +24,7 @@ const (
 	// OnlyByFlag is the annotation of a command that finds its brokers by itself, so that only --profile applies.
 	OnlyByFlag = "profile-only-by-flag"
 
-	extension   = ".properties"
-	currentFile = "current"
+	extension = ".properties"
 )
 
 var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
@@ -137,12 +138,18 @@ func (s Store) Current() string {
 	if s.dir == "" {
 		return None
 	}
-	name, err := os.ReadFile(filepath.Join(s.dir, currentFile))
+	name, err := os.ReadFile(s.CurrentFile())
 	if err != nil {
 		return None
 	}
-	return strings.TrimSpace(string(name))
+	if text, err := textfile.Normalize(name); err == nil {
+		name = text
+	}
+	return cmp.Or(strings.TrimSpace(string(name)), None)
 }
+
+// CurrentFile returns the path of the file that names the current profile.
+func (s Store) CurrentFile() string { return filepath.Join(s.dir, "current") }
 
 // Use makes a profile, or None, the current one.
 func (s Store) Use(name string) error {
@@ -152,5 +159,5 @@ func (s Store) Use(name string) error {
 	if _, err := s.File(name); err != nil && name != None {
 		return err
 	}
-	return os.WriteFile(filepath.Join(s.dir, currentFile), []byte(name+"\n"), 0o600)
+	return os.WriteFile(s.CurrentFile(), []byte(name+"\n"), 0o600)
 }

@@ -22,3 +22,9 @@ func UntilHangup(parent context.Context) (ctx context.Context, stop func()) {
 		signal.Stop(pipe)
 	}
 }
+
+var brokenPipes = make(chan os.Signal, 1)
+
+// SurviveBrokenPipes makes a write to a closed standard output or error fail, instead of ending the process. That lasts
+// until the exit, so that a last message cannot replace the exit code by SIGPIPE, which systemd takes for a clean stop.
+func SurviveBrokenPipes() { signal.Notify(brokenPipes, syscall.SIGPIPE) }

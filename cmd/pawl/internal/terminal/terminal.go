@@ -18,8 +18,11 @@ import (
 
 // IsTerminal reports whether a stream is a terminal, or the result of Escaped for one.
 func IsTerminal(stream any) bool {
-	if _, ok := stream.(*escaper); ok {
+	switch w := stream.(type) {
+	case *escaper:
 		return true
+	case *rewriter:
+		return IsTerminal(w.out)
 	}
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
@@ -34,10 +37,13 @@ func Escaped(w io.Writer) io.Writer {
 	return w
 }
 
-// Raw undoes Escaped.
+// Raw undoes Escaped and Rewritten.
 func Raw(w io.Writer) io.Writer {
-	if e, ok := w.(*escaper); ok {
-		return e.out
+	switch w := w.(type) {
+	case *escaper:
+		return w.out
+	case *rewriter:
+		return Raw(w.out)
 	}
 	return w
 }

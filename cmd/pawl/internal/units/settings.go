@@ -50,6 +50,17 @@ func Expand(key, value string) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
+// unitWord matches the units, and the other words that people write for them.
+var unitWord = regexp.MustCompile(`^(?i:ms|s|m|h|d|w|y|mo|(msec|milli|millisecond|sec|second|min|minute|hr|hour|day|wk|week|month|yr|year)s?|` +
+	`b|[kmgt]i?b?|(kilo|mega|giga|tera|kibi|mebi|gibi|tebi)?bytes?|megs?|gigs?)$`)
+
+// IsSplit reports whether word reads as the unit of a setting whose value is a bare number, as in retention.ms=7 days.
+func IsSplit(key, value, word string) bool {
+	d, _ := unitOf(key)
+	_, err := strconv.ParseFloat(value, 64)
+	return d != nil && err == nil && unitWord.MatchString(word)
+}
+
 // Format is the inverse of Expand. It uses the largest unit that is exact, and none if that is the setting's own.
 func Format(key, value string) string {
 	d, base := unitOf(key)

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestAdvisedCommandsGetTheProfile(t *testing.T) {
+	rewrite := addTarget(new(App).Root(), "--profile p")
+	for text, want := range map[string]string{
+		"run pawl topic delete t, then pawl consume t":    "run pawl --profile p topic delete t, then pawl --profile p consume t",
+		"see pawl group list; or give --brokers":          "see pawl --profile p group list; or give --brokers",
+		"read them with pawl consume t --brokers other:1": "",
+		"run pawl profile use none, or pawl version":      "",
+		"a pawl topic is, as pawl ":                       "",
+	} {
+		if want == "" {
+			want = text
+		}
+		if got := rewrite(text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestResultsAndNotesNameTheProfileButJSONIsUnchanged(t *testing.T) {
+	const advice, rewritten = "run pawl topic list", "run pawl --profile p topic list"
+	home := t.TempDir()
+	run := func(line string) (stdout, stderr string) {
+		var out, err bytes.Buffer
+		a := New(nil, &out, &err, func(key string) string { return map[string]string{"XDG_CONFIG_HOME": home}[key] })
+		root := a.Root()
+		probe := &cobra.Command{Use: "probe", RunE: func(*cobra.Command, []string) error {
+			a.printNote(advice)
+			return a.Print(advice, func(w io.Writer) { fmt.Fprintln(w, advice) })
+		}}
+		a.ClientFlags(probe)
+		root.AddCommand(probe)
+		if a.Execute(t.Context(), root, strings.Fields(line)) != ExitOK {
+			t.Fatal(&err)
+		}
+		return out.String(), err.String()
+	}
+	run("profile create p --brokers a:1")
+	stdout, stderr := run("probe --profile p")
+	if !strings.Contains(stdout, rewritten) {
+		t.Errorf("the result is %q", stdout)
+	}
+	if !strings.Contains(stderr, rewritten) {
+		t.Errorf("the note is %q", stderr)
+	}
+	if stdout, _ := run("probe --profile p --json"); !strings.Contains(stdout, advice) {
+		t.Errorf("the JSON is %q", stdout)
+	}
+}
+
+func FuzzAddTarget(f *testing.F) {
+	const flag = "--profile \x00"
+	f.Add("run pawl topic list; pawl pawl consume")
+	rewrite := addTarget(new(App).Root(), flag)
+	f.Fuzz(func(t *testing.T, text string) {
+		if got := strings.ReplaceAll(rewrite(text), flag+" ", ""); got != text && !strings.Contains(text, flag) {
+			t.Errorf("%q has lost or gained text: %q", text, got)
+		}
+	})
+}
