@@ -465,7 +465,7 @@ test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (L
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
 
 ##@ Benchmarks
-.PHONY: bench neighbours bench-plot bench-txn bench-link bench-quorum bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
+.PHONY: bench neighbours bench-cloud bench-plot bench-txn bench-link bench-quorum bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
 
 bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
 	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
@@ -473,6 +473,11 @@ bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE))
 neighbours: build $(if $(KAFKA),bin/kafka) ## a bystander's waits beside much state and bursts of work (KAFKA=1 compares one node of each); Linux only; NEIGHBOURS holds flags
 	$(GO) -C workloads/internal build -o ../../bin/neighbours ./bench/neighbours
 	bin/neighbours $(if $(KAFKA),--kafka 'bin/kafka/*') $(NEIGHBOURS)
+
+WITH_VOLUME = workloads/internal/bench/cloud/with-volume
+bench-cloud: bin/bench $(if $(KAFKA),bin/kafka) ## fixed rates and sustained throughput on a modelled cloud volume; Linux and root (KAFKA=1; BENCH holds flags)
+	$(WITH_VOLUME) 3072 bin/data-volume \
+		bin/bench --preset cloud --out bin/bench-cloud.jsonl --dir $(CURDIR)/bin/data-volume $(if $(KAFKA),--kafka 'bin/kafka/*') $(BENCH)
 
 bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/throughput.svg
 	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl

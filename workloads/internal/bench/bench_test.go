@@ -37,6 +37,7 @@ func tiny(t *testing.T, pawl string, args ...string) *options {
 	o, err := parse(append([]string{
 		"--pawl", pawl, "--dir", t.TempDir(), "--out", filepath.Join(t.TempDir(), "out.jsonl"), "--rounds=1", "--duration=10ms",
 		"--latency-duration=20ms", "--sustained-duration=10ms", "--data-mib=8", "--retention-mib=24", "--rate=200",
+		"--rate-duration=20ms", "--settle=1ms",
 	}, args...)...)
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +64,7 @@ func TestSuite(t *testing.T) {
 	pawl := testcluster.Build(t, ".")
 
 	t.Run("every driver measures", func(t *testing.T) {
-		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,-latency-256,-restart-1000,raw-1m,restart-1m,single-r3,reassign-r3,stall-r3,kill-leader-r3", "--modes=defaults")
+		o := tiny(t, pawl, "--rows=*,-partitions-*,-*-1m,-*-r3,-latency-256,-rate-[14]0,-flushed-256,-restart-1000,raw-1m,restart-1m,single-r3,reassign-r3,stall-r3,kill-leader-r3", "--modes=defaults")
 		set := mustRun(t, o)
 		for _, r := range o.rows {
 			metrics := []results.Metric{cmp.Or(r.Throughput, results.P999), results.PeakMiB}
@@ -135,7 +136,7 @@ func TestSelection(t *testing.T) {
 	}
 	for _, arg := range []string{
 		"--rows=nothing", "--rows=[", "--rows=java-produce", "--rows=-bulk", "--modes=fast", "--systems=kafka", "--systems=other",
-		"--preset=long", "--rounds=0", "--data-mib=1", "--baseline=/nonexistent",
+		"--preset=long", "--rounds=0", "--data-mib=1", "--baseline=/nonexistent", "--saturation=-1", "--rate-duration=0", "--settle=-1s",
 	} {
 		if _, err := parse(self, arg); err == nil {
 			t.Errorf("%s was accepted", arg)
@@ -187,8 +188,8 @@ func TestToolSummaries(t *testing.T) {
 		want    []string
 	}{
 		{producerSummary, "90 records sent, 18.0 records/sec (0.02 MB/sec), 5.0 ms avg latency, 9.0 ms max latency.\n" +
-			"100 records sent, 19.5 records/sec (0.02 MB/sec), 5.00 ms avg latency, 9.00 ms max latency, 4 ms 50th, 8 ms 95th, 9 ms 99th, 9 ms 99.9th.\n",
-			[]string{"100", "19.5"}},
+			"100 records sent, 19.5 records/sec (0.02 MB/sec), 5.00 ms avg latency, 9.00 ms max latency, 4 ms 50th, 8 ms 95th, 9 ms 99th, 10 ms 99.9th.\n",
+			[]string{"100", "19.5", "9"}},
 		{consumerSummary, "2026-01-01 10:00:00:000, 2026-01-01 10:00:02:000, 16.0000, 8.0000, 16392, 8196.0000, 400, 1600, 10.0000, 10245.0000\n",
 			[]string{"16392", "1600"}},
 		{latencySummary, "0\t20.5\nAvg latency: 1.2500 ms\n", []string{"1.2500"}},

@@ -164,17 +164,22 @@ func percentile(sorted []time.Duration, p float64) float64 {
 // broker takes checkpoints during the measurement.
 func endToEndLatency(rateFactor int, durationFactor time.Duration) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
-		var latencies []time.Duration
-		s, _, err := t.meterProduce(ctx, func() (r load.Result, err error) {
-			latencies, r, err = t.runFixedRate(ctx, rateFactor*t.options.rate, durationFactor*t.options.latencyDuration)
-			return r, err
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range results.Percentiles {
-			s[results.Percentile(p)] = percentile(latencies, p)
-		}
-		return s, nil
+		return t.measureLatency(ctx, rateFactor*t.options.rate, durationFactor*t.options.latencyDuration)
 	}
+}
+
+// measureLatency meters runFixedRate, and adds its percentiles to the sample.
+func (t *topic) measureLatency(ctx context.Context, rate int, duration time.Duration) (results.Sample, error) {
+	var latencies []time.Duration
+	s, _, err := t.meterProduce(ctx, func() (r load.Result, err error) {
+		latencies, r, err = t.runFixedRate(ctx, rate, duration)
+		return r, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range results.Percentiles {
+		s[results.Percentile(p)] = percentile(latencies, p)
+	}
+	return s, nil
 }

@@ -33,6 +33,7 @@ type measureOptions struct {
 	// that begins and ends with the same amount of dirty data, where that sync would add earlier writes to
 	// the count.
 	steadyState bool
+	isWarmUp    bool   // the result is discarded, so a long workload may be shortened
 	profilePath string // file for a CPU profile, if any
 }
 
@@ -42,10 +43,12 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 	resetErr := d.ResetPeakMemory()
 	profiled := make(chan error, 1)
 	go func() { profiled <- t.saveProfile(ctx) }()
-	writtenBefore, hasDevice := disk.WrittenBytes(d.Dir)
+	writtenBefore, hasDevice := d.suite.writtenBytes()
+	start, compiledBefore := time.Now(), d.CompileTime()
 	before, beforeErr := d.Usage()
 	result, runErr := run()
 	after, afterErr := d.Usage()
+	compilerCores := float64(d.CompileTime()-compiledBefore) / float64(time.Since(start))
 	if err := errors.Join(runErr, resetErr, beforeErr, afterErr, <-profiled); err != nil {
 		return nil, result, err
 	}
@@ -59,6 +62,9 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 		results.CPUSecondsPerGB: (after.CPU - before.CPU).Seconds() / payload * 1e9,
 		results.PeakMiB:         float64(after.PeakMemoryBytes) / (1 << 20),
 	}
+	if d.system == results.Kafka {
+		sample[results.CompilerCores] = compilerCores
+	}
 	if dir == reading {
 		sample[results.ReadPerByte] = float64(after.ReadBytes-before.ReadBytes) / payload
 	} else if t.measureOptions.countWrites && hasDevice {
@@ -67,12 +73,15 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 				return nil, result, err
 			}
 		}
-		if written, ok := disk.WrittenBytes(d.Dir); ok {
+		if written, ok := d.suite.writtenBytes(); ok {
 			sample[results.WrittenPerByte] = float64(written-writtenBefore) / payload / float64(d.nodes)
 		}
 	}
 	return sample, result, nil
 }
+
+// writtenBytes returns how much has been written to the devices that hold the brokers' files.
+func (s *suite) writtenBytes() (int64, bool) { return disk.WrittenBytes(s.dirs()...) }
 
 // meterProduce meters a load that writes, and verifies what was acknowledged.
 func (t *topic) meterProduce(ctx context.Context, run func() (load.Result, error)) (results.Sample, load.Result, error) {

@@ -36,6 +36,22 @@ var presets = map[string]map[string]string{
 		"latency-duration": "1s",
 		"jvm-warmup":       "45s",
 	},
+	"one-node": {
+		"rows":             "rate-*,single,bulk,raw-small,catch-up,java-prod*,keyed-16k", // the pattern allows a run without Kafka
+		"duration":         "2s",
+		"latency-duration": "1s",
+		"jvm-warmup":       "30s",
+		"disk":             "false",
+	},
+	"cloud": {
+		"rows":               "rate-*,sustained,flushed-256,flushed-1",
+		"duration":           "2s",
+		"sustained-duration": "10s",
+		"jvm-warmup":         "30s",
+		"data-mib":           "256",
+		"retention-mib":      "512",
+		"disk":               "false",
+	},
 	"full": {
 		"modes":              "synced,unsynced,defaults",
 		"rounds":             "5",
@@ -54,7 +70,8 @@ var presets = map[string]map[string]string{
 type options struct {
 	pawl, baseline, kafkaClassPath string
 	pawlSettings, kafkaSettings    []string
-	dir, out, profileDir           string
+	dir                            string
+	out, profileDir                string
 
 	preset                           string
 	rowNames, modeNames, systemNames []string
@@ -62,8 +79,9 @@ type options struct {
 	rounds, slowRounds, baselineRounds           int
 	duration, latencyDuration, sustainedDuration time.Duration
 	jvmWarmup, timeout, rowTime                  time.Duration
+	rateDuration, settle                         time.Duration
 	dataMiB, retentionMiB                        int64
-	rate                                         int
+	rate, saturation                             int
 	measureDisk                                  bool
 
 	// Set by resolve.
@@ -80,13 +98,14 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.dir, "dir", "/var/tmp", "parent of the data directories, on the disk to measure")
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
-	f.StringVar(&o.preset, "preset", "short", "short; headline: the rows of the manual; or full: all modes, with longer rounds")
+	f.StringVar(&o.preset, "preset", "short",
+		"short; headline or one-node: the rows of the manual; cloud: those of make bench-cloud; or full: all modes, with longer rounds")
 	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
 	f.IntVar(&o.rounds, "rounds", 3, "rounds of each row; the median is reported")
 	f.DurationVar(&o.rowTime, "row-time", 0, "add rounds to a row for up to this long, until its ratio to Kafka is known to within 10%")
-	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the sustained rows and of those with Kafka's tools")
+	f.IntVar(&o.slowRounds, "slow-rounds", 1, "rounds of the rate, sustained and flushed rows, and of those with Kafka's tools")
 	f.IntVar(&o.baselineRounds, "baseline-rounds", 2,
 		"the baseline takes part in only this many of the last rounds; --rounds changes the default")
 	f.DurationVar(&o.duration, "duration", 800*time.Millisecond, "length of a burst")
@@ -94,6 +113,9 @@ func (o *options) register(f *pflag.FlagSet) {
 		"unit of length of the latency rows and of those with background work")
 	f.DurationVar(&o.sustainedDuration, "sustained-duration", 6*time.Second,
 		"length of a sustained measurement, after twice the retention size is written")
+	f.DurationVar(&o.rateDuration, "rate-duration", time.Minute, "length of a measurement in the rate rows")
+	f.IntVar(&o.saturation, "saturation", 0, "records per second of which the rate rows offer a percentage (default measured)")
+	f.DurationVar(&o.settle, "settle", 10*time.Second, "longest wait for a quiet disk before a measurement")
 	f.DurationVar(&o.jvmWarmup, "jvm-warmup", 20*time.Second,
 		"load on a new Kafka cluster before the first row, and the longest warm-up of each row")
 	f.DurationVar(&o.timeout, "timeout", 3*time.Minute, "limit for one cell, with its preparation")
@@ -108,7 +130,7 @@ func (o *options) register(f *pflag.FlagSet) {
 func (o *options) resolve(f *pflag.FlagSet) error {
 	preset, ok := presets[o.preset]
 	if !ok {
-		return fmt.Errorf("--preset %s: want short, headline or full", o.preset)
+		return fmt.Errorf("--preset %s: want short, headline, one-node, cloud or full", o.preset)
 	}
 	for name, value := range preset {
 		if !f.Changed(name) {
@@ -120,11 +142,11 @@ func (o *options) resolve(f *pflag.FlagSet) error {
 	if f.Changed("rounds") && !f.Changed("baseline-rounds") {
 		o.baselineRounds = o.rounds
 	}
-	if min(o.rounds, o.slowRounds, o.baselineRounds, o.rate) < 1 || min(o.duration, o.latencyDuration, o.sustainedDuration, o.timeout) <= 0 {
+	if min(o.rounds, o.slowRounds, o.baselineRounds, o.rate) < 1 || min(o.duration, o.latencyDuration, o.sustainedDuration, o.rateDuration, o.timeout) <= 0 {
 		return errors.New("rounds, durations, --timeout and --rate must be positive")
 	}
-	if o.dataMiB < 8 || o.retentionMiB < 0 {
-		return errors.New("--data-mib must be at least 8, and --retention-mib must not be negative")
+	if o.dataMiB < 8 || o.retentionMiB < 0 || o.saturation < 0 || o.settle < 0 {
+		return errors.New("--data-mib must be at least 8, and --retention-mib, --saturation and --settle must not be negative")
 	}
 	if o.retentionMiB == 0 {
 		// With less, an unsynced broker could delete data that never reached the disk.

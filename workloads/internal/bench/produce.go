@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
@@ -64,12 +65,32 @@ func franzProduce(batchBytes int32, keyed bool) driver {
 	return func(ctx context.Context, t *topic) (results.Sample, error) {
 		cfg := t.loadConfig()
 		cfg.Keyed = keyed
-		s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
-			return load.FranzProduce(ctx, cfg, kgo.ProducerBatchCompression(kgo.NoCompression()),
-				kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(bufferedRecords))
-		})
+		s, _, err := t.meterProduce(ctx, func() (load.Result, error) { return produceBatches(ctx, cfg, batchBytes) })
 		return s, err
 	}
+}
+
+func produceBatches(ctx context.Context, cfg load.Config, batchBytes int32) (load.Result, error) {
+	return load.FranzProduce(ctx, cfg, kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(bufferedRecords))
+}
+
+// flushedProduce produces keyed batches of 16 KiB for --sustained-duration. Its time includes writing what is then
+// left in the page cache, so it shows how much of a disk's bandwidth reaches the producer.
+func flushedProduce(ctx context.Context, t *topic) (results.Sample, error) {
+	cfg := t.loadConfig()
+	cfg.Keyed = true
+	if !t.measureOptions.isWarmUp {
+		cfg.Duration = t.options.sustainedDuration
+	}
+	s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
+		r, err := produceBatches(ctx, cfg, 16<<10)
+		start := time.Now()
+		err = cmp.Or(err, disk.Sync(t.deployment.Dir))
+		r.Elapsed += time.Since(start)
+		return r, err
+	})
+	return s, err
 }
 
 // singleProduce sends one small record at a time, each as soon as the previous one is acknowledged.
@@ -107,18 +128,10 @@ func sustainedProduce(l rawLoad) driver {
 
 // measureSustained implements sustainedProduce. --retention-mib is divided among all replicas of all partitions.
 func (t *topic) measureSustained(ctx context.Context, l rawLoad) (results.Sample, error) {
-	const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
 	replicaBytes := (t.options.retentionMiB << 20) / int64(t.deployment.nodes)
-	partitionBytes := replicaBytes / int64(t.partitions)
-	// A partition holds up to one segment more than retention.bytes.
-	segmentBytes := min(max(partitionBytes/4, minSegmentBytes), maxSegmentBytes)
-	if err := errors.Join(
-		t.setConfig(ctx, t.name, "segment.bytes", fmt.Sprint(segmentBytes)),
-		t.setConfig(ctx, t.name, "retention.bytes", fmt.Sprint(max(partitionBytes-segmentBytes, 1))),
-	); err != nil {
+	if err := t.setRetention(ctx, replicaBytes); err != nil {
 		return nil, err
 	}
-
 	if err := t.writeUnmeasured(ctx, l, sustainedWarmupFactor*replicaBytes); err != nil {
 		return nil, err
 	}
@@ -130,9 +143,25 @@ func (t *topic) measureSustained(ctx context.Context, l rawLoad) (results.Sample
 		return nil, err
 	}
 	sample[results.AckP99] = milliseconds(result.Latency.P99)
+	return sample, t.awaitRetention(ctx) // the measurement is valid only with deletions
+}
 
-	// The measurement is valid only if retention has deleted records in some partition.
-	return sample, retryUntilSuccess(ctx, func() error {
+const minSegmentBytes, maxSegmentBytes = 1 << 20, 1 << 30
+
+// setRetention limits one replica of each partition to replicaBytes in total.
+func (t *topic) setRetention(ctx context.Context, replicaBytes int64) error {
+	partitionBytes := replicaBytes / int64(t.partitions)
+	// A partition holds up to one segment more than retention.bytes.
+	segmentBytes := min(max(partitionBytes/4, minSegmentBytes), maxSegmentBytes)
+	return errors.Join(
+		t.setConfig(ctx, t.name, "segment.bytes", fmt.Sprint(segmentBytes)),
+		t.setConfig(ctx, t.name, "retention.bytes", fmt.Sprint(max(partitionBytes-segmentBytes, 1))),
+	)
+}
+
+// awaitRetention waits until retention has deleted records in some partition.
+func (t *topic) awaitRetention(ctx context.Context) error {
+	return retryUntilSuccess(ctx, func() error {
 		starts, err := t.admin.ListStartOffsets(ctx, t.name)
 		for _, start := range starts[t.name] {
 			if start.Err == nil && start.Offset > 0 {

@@ -39,17 +39,22 @@ type row struct {
 	// diskScale, if set, converts the disk's rate to the workload's: a block may hold several records, or compressed ones.
 	diskScale float64
 
+	// saturationPercent, if set, is the rate that the row offers, as a percentage of --saturation.
+	saturationPercent int
+
 	readOnly  bool // durability does not affect it, so it has one mode
 	withNull  bool // the null broker takes part
 	slow      bool // it has --slow-rounds and no warm-up round
+	warmsUp   bool // it has warm-up rounds although it is slow
 	needsJava bool // it runs one of Kafka's tools
 	tls       bool
 	// hasVictim is set if a node stalls or is killed. With victimFollows, that node leads no partition.
 	hasVictim, victimFollows bool
 }
 
-// keepsTopic reports whether all rounds share a topic, because it is slow to prepare.
-func (r row) keepsTopic() bool { return r.fill != nil || r.partitions >= 256 }
+// keepsTopic reports whether all rounds share a topic, because it is slow to prepare. The rounds of a slow row would
+// fill a small disk.
+func (r row) keepsTopic() bool { return r.fill != nil || r.partitions >= 256 && !r.slow }
 
 // contenders returns the configurations that the row's modes compare.
 func (r row) contenders(systems []results.System) (all []results.Contender) {
@@ -74,6 +79,7 @@ func allModes(r *row)       { r.Modes = results.Modes }
 func syncedMode(r *row)     { r.Modes = []results.Mode{results.Synced} }
 func withNull(r *row)       { r.withNull = true }
 func slow(r *row)           { r.slow = true }
+func warmsUp(r *row)        { r.warmsUp = true }
 func javaTool(r *row)       { r.slow, r.needsJava = true, true }
 func overTLS(r *row)        { r.tls = true }
 func leaderFault(r *row)    { r.hasVictim = true }
@@ -155,8 +161,9 @@ func allRows() []row {
 		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, syncBound, inRecords, partitions(1))
 		latency = newRow("latency", "franz-go producer and consumer, 1 KiB records at four times --rate",
 			endToEndLatency(4, 3), allModes, noThroughput)
-		sustained = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
-		pipelined = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection",
+		sustained  = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
+		flushedOne = newRow("flushed-1", "flushed-256 with one partition", flushedProduce, slow, warmsUp, partitions(1))
+		pipelined  = newRow("sustained-deep", "sustained, with 5 requests in flight on each connection",
 			sustainedProduce(pipelinedLoad), slow, bufferBound)
 	)
 	return []row{
@@ -164,6 +171,7 @@ func allRows() []row {
 		latency,
 		newRow("latency-256", "latency over 256 partitions, for three times as long",
 			endToEndLatency(4, 9), slow, noThroughput, partitions(256)),
+		rateRow(10), rateRow(40), rateRow(70),
 		single, bulk,
 		newRow("raw-1m", "raw produce, 1 MB batches, 4 connections", rawProduce(bulkLoad), allModes, withNull, writeBound),
 		newRow("raw-lz4", "raw produce, LZ4 batches of 1 MB before compression, 4 connections", rawProduce(lz4Load), allModes, lz4Bound),
@@ -191,12 +199,16 @@ func allRows() []row {
 			smallTransactions, syncedMode, inTransactions, partitions(2)),
 		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms",
 			bulkTransactions, syncedMode, bufferBound),
-		newRow("java-produce", "kafka-producer-perf-test, 1 KiB records, 8 partitions", producerPerf, javaTool, writeBound),
+		newRow("java-produce", "kafka-producer-perf-test with Java's defaults, 1 KiB records, 8 partitions",
+			producerPerf, javaTool, warmsUp, writeBound),
 		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions",
 			consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
 		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time",
 			javaLatency, javaTool, noThroughput, partitions(1)),
 		sustained, pipelined, keyed16k, keyed1m,
+		newRow("flushed-256", "keyed-16k for --sustained-duration, until all of it is on the disk",
+			flushedProduce, slow, warmsUp, bufferBound, partitions(256)),
+		flushedOne,
 		partitionsRow(1), partitionsRow(1000), partitionsRow(10000),
 		// These come last, because Kafka's JVM is cold after them.
 		newRow("cold-restart", "one pass of cold-16k after kill -9",
@@ -212,7 +224,7 @@ func allRows() []row {
 		newRow("kill-follower", "kill -9 of a follower of 8 partitions", killVictim, noThroughput, followerFault).replicated(),
 		newRow("kill-leader", "kill -9 of the leader of a third of 9 partitions", killVictim, noThroughput, leaderFault, partitions(9)).replicated(),
 		bulk.replicated(), single.replicated(), latency.replicated(), sustained.replicated(), pipelined.replicated(),
-		keyed16k.replicated(), keyed1m.replicated(),
+		keyed16k.replicated(), keyed1m.replicated(), flushedOne.replicated(),
 		newRow("reassign", "the copy of 8 partitions to a new replica at 32 MiB/s, beside live traffic",
 			throttledReassignment).replicated(),
 		newRow("reassign-unthrottled", "reassign without a throttle", reassignment).replicated(),

@@ -101,6 +101,12 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 // runRow measures a workload for every contender in each round. The order is random, because a cell
 // can slow down the next one, as when the disk discards its files.
 func (s *suite) runRow(ctx context.Context, r row) error {
+	if r.saturationPercent > 0 {
+		if err := s.findSaturation(ctx, r); err != nil {
+			return err
+		}
+		r.Description += fmt.Sprintf(": %d records/s for %v", s.percentOfSaturation(r.saturationPercent), s.rateDuration)
+	}
 	if err := s.resultEncoder.Encode(results.Entry{Row: &r.Row}); err != nil {
 		return err
 	}
@@ -190,7 +196,7 @@ func (s *suite) runCell(ctx context.Context, r row, c results.Contender, round i
 	if err != nil {
 		return nil, err
 	}
-	needsWarmupRound := c.System == results.Kafka && s.jvmWarmup > 0 && !r.slow && d.lastRow != r.Name
+	needsWarmupRound := c.System == results.Kafka && s.jvmWarmup > 0 && (!r.slow || r.warmsUp) && d.lastRow != r.Name
 	d.lastRow = r.Name
 	if needsWarmupRound {
 		if err := s.warmUpRow(ctx, d, r, c); err != nil {
@@ -212,12 +218,16 @@ func (s *suite) warmUpRow(ctx context.Context, d *deployment, r row, c results.C
 	c.Synced = false // more requests, so the compilers' thresholds come sooner
 	for end := time.Now().Add(s.jvmWarmup); time.Now().Before(end); {
 		start, before := time.Now(), d.CompileTime()
-		if _, err := s.measure(ctx, d, r, c, measureOptions{}); err != nil {
+		sample, err := s.measure(ctx, d, r, c, measureOptions{isWarmUp: true})
+		if err != nil {
 			return err
 		}
-		cores := float64(d.CompileTime()-before) / float64(time.Since(start))
+		cores, metered := sample[results.CompilerCores]
+		if !metered {
+			cores = float64(d.CompileTime()-before) / float64(time.Since(start))
+		}
 		s.logf("%-18s warm-up: Kafka's compilers took %.2f cores", r.Name, cores)
-		if cores < 0.1 {
+		if cores < results.BusyCompilerCores {
 			break
 		}
 	}
@@ -252,7 +262,7 @@ func (s *suite) measure(parent context.Context, d *deployment, r row, c results.
 	return r.drive(ctx, t)
 }
 
-// awaitIdle writes all dirty pages and waits until the brokers are idle, so that a cell
+// awaitIdle writes all dirty pages and waits until the brokers and the disks are idle, so that a cell
 // does not pay for writeback, deletes or compilation that another has left.
 func (s *suite) awaitIdle(ctx context.Context) error {
 	const (
@@ -280,7 +290,24 @@ func (s *suite) awaitIdle(ctx context.Context) error {
 			break
 		}
 	}
-	return disk.Sync(s.workDir)
+	for _, dir := range s.dirs() {
+		if err := disk.Sync(dir); err != nil {
+			return err
+		}
+		settled, err := disk.Settle(ctx, dir, s.settle)
+		if err != nil {
+			return err
+		}
+		if !settled && s.settle > 0 {
+			s.logf("the disk of %s is still busy after %v", dir, s.settle)
+		}
+	}
+	return nil
+}
+
+// dirs returns the directories that hold the brokers' files.
+func (s *suite) dirs() []string {
+	return []string{s.workDir}
 }
 
 func (s *suite) logf(format string, args ...any) {
@@ -295,7 +322,7 @@ func summarize(r row, cell results.Cell) string {
 	var parts []string
 	metrics := []results.Metric{
 		r.Throughput, results.P50, results.P99, results.P999, results.P99Alone, results.RestartSeconds, results.WritePause, results.MeanRoundTrip,
-		results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte,
+		results.CPUSecondsPerGB, results.PeakMiB, results.WrittenPerByte, results.CompilerCores,
 	}
 	for _, m := range metrics {
 		if v, ok := cell.Sample[m]; ok {

@@ -20,8 +20,8 @@ import (
 
 // The summary lines of Kafka's tools.
 var (
-	// Records and records per second. Only the last line has percentiles.
-	producerSummary = regexp.MustCompile(`(\d+) records sent, ([\d.]+) records/sec.*99\.9th`)
+	// Records, records per second and the p99 in milliseconds. Only the last line has percentiles.
+	producerSummary = regexp.MustCompile(`(\d+) records sent, ([\d.]+) records/sec.* (\d+) ms 99th`)
 	// Records, and milliseconds of fetching, which excludes joining the group.
 	consumerSummary = regexp.MustCompile(`(?m), (\d+), [\d.]+, -?\d+, (\d+), [\d.]+, [\d.]+$`)
 	// The tool rounds its percentiles down to whole milliseconds, so only the mean is used.
@@ -56,6 +56,7 @@ func toolResult(records, seconds float64) load.Result {
 
 // producerPerf writes --data-mib with kafka-producer-perf-test, without throttling.
 func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
+	var p99 float64
 	s, _, err := t.meterProduce(ctx, func() (load.Result, error) {
 		numbers, err := t.runTool(ctx, "ProducerPerformance", t.options.dataMiB<<20/recordBytes, producerSummary,
 			"--record-size", fmt.Sprint(recordBytes), "--throughput", "-1")
@@ -63,8 +64,12 @@ func producerPerf(ctx context.Context, t *topic) (results.Sample, error) {
 			return load.Result{}, err
 		}
 		records, recordsPerSecond := numbers[0], numbers[1]
+		p99 = numbers[2]
 		return toolResult(records, records/recordsPerSecond), nil
 	})
+	if err == nil {
+		s[results.AckP99] = p99
+	}
 	return s, err
 }
 

@@ -26,16 +26,32 @@ func Sync(dir string) error {
 	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
 
-// WrittenBytes returns how much has been written to the block device that holds dir,
+// WrittenBytes returns how much has been written to the block devices that hold dirs,
 // by any process. It reports false for a file system without one, such as tmpfs.
 // A process's own counter is no substitute: it counts a whole folio for each write.
-func WrittenBytes(dir string) (int64, bool) {
-	const sectorsWrittenField, sectorBytes = 6, 512
-	var stat unix.Stat_t
-	if err := unix.Stat(dir, &stat); err != nil {
-		return 0, false
+func WrittenBytes(dirs ...string) (total int64, ok bool) {
+	counted := map[uint64]bool{}
+	for _, dir := range dirs {
+		var stat unix.Stat_t
+		if err := unix.Stat(dir, &stat); err != nil {
+			return 0, false
+		}
+		device := uint64(stat.Dev)
+		written, ok := writtenTo(device)
+		if !ok {
+			return 0, false
+		}
+		if !counted[device] {
+			counted[device] = true
+			total += written
+		}
 	}
-	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
+	return total, true
+}
+
+func writtenTo(device uint64) (int64, bool) {
+	const sectorsWrittenField, sectorBytes = 6, 512
+	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
 	fields := strings.Fields(string(text))
 	if err != nil || len(fields) <= sectorsWrittenField {
 		return 0, false

@@ -27,7 +27,7 @@ var modeStyles = []struct {
 
 // drawThroughput plots the ratio of pawl's throughput to Kafka's, and saves the plot in the file out. Each row, which
 // is one workload of the benchmark, gets a horizontal line with a point for each mode. A mode says which of the two
-// brokers sync a write before they acknowledge it.
+// brokers sync a write before they acknowledge it. A point for which Kafka was not warm is left out.
 func drawThroughput(set *results.Set, out string) error {
 	var names []string
 	var intervals []plot.Plotter
@@ -36,7 +36,7 @@ func drawThroughput(set *results.Set, out string) error {
 		measured := false
 		for i, style := range modeStyles {
 			ratio := set.Ratio(row.Name, style.mode, results.Kafka, row.Throughput)
-			if slices.Contains(row.Modes, style.mode) && ratio.Rounds > 0 {
+			if slices.Contains(row.Modes, style.mode) && ratio.Rounds > 0 && !set.KafkaWasCompiling(row.Name, style.mode) {
 				y := float64(len(names))
 				points[i] = append(points[i], plotter.XY{X: ratio.Mean, Y: y})
 				if ratio.Margin < 1 {
@@ -51,7 +51,7 @@ func drawThroughput(set *results.Set, out string) error {
 		}
 	}
 	if len(names) == 0 {
-		return errors.New("the result files compare no throughput with Kafka's")
+		return errors.New("the result files compare no throughput with that of a warm Kafka")
 	}
 
 	p := plot.New()

@@ -89,8 +89,12 @@ func (s *Set) comparisonTable(title string, isThroughput bool, metrics func(Row)
 					continue
 				}
 				to := func(other System) Ratio { return s.Ratio(row.Name, mode, other, m) }
+				toKafka := ratioToKafka(to(Kafka), pawl, kafka, isThroughput)
+				if s.KafkaWasCompiling(row.Name, mode) {
+					toKafka = strings.TrimSpace(toKafka + " (Kafka was compiling)")
+				}
 				t.add(row.Name, string(mode), metricLabels[m], pawl.String(), baseline.String(), kafka.String(), null.String(), figure(Disk).String(),
-					ratioToKafka(to(Kafka), pawl, kafka, isThroughput), to(Baseline).String(), to(Null).String(), to(Disk).String())
+					toKafka, to(Baseline).String(), to(Null).String(), to(Disk).String())
 			}
 		}
 	}

@@ -83,7 +83,11 @@ const (
 	RestartSeconds        Metric = "restart_seconds" // from the start of a process to its first acknowledgement
 	WritePause            Metric = "write_pause_ms"  // from the kill of one node until all partitions have acknowledged a record
 	MeanRoundTrip         Metric = "mean_round_trip_ms"
+	CompilerCores         Metric = "compiler_cores" // the mean use of CPU by the compilers of Kafka's JVMs
 )
+
+// BusyCompilerCores is the CompilerCores from which Kafka does not count as warm.
+const BusyCompilerCores = 0.1
 
 // Percentiles are the points of the latency distribution that a sample holds.
 var Percentiles = []float64{10, 25, 50, 75, 90, 95, 98, 99, 99.5, 99.8, 99.9}
@@ -222,6 +226,11 @@ func (s *Set) Figure(row string, c Contender, m Metric) Figure {
 	}
 	slices.Sort(values)
 	return Figure{Median: (values[(n-1)/2] + values[n/2]) / 2, Rounds: n}
+}
+
+// KafkaWasCompiling reports whether Kafka was not warm in the median round, so that the comparison favours pawl.
+func (s *Set) KafkaWasCompiling(row string, mode Mode) bool {
+	return s.Figure(row, mode.Contender(Kafka), CompilerCores).Median >= BusyCompilerCores
 }
 
 // Failures returns the cells that have an error, in the order of the rows.
