@@ -9,7 +9,8 @@ package host
 // directory, so that a slow disk does not delay writes to the others.
 //
 // The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
-// one sync. While one group awaits its sync, another worker writes the next.
+// one sync. While one group awaits its sync, another worker writes the next. On a slow disk, job.Queue may delay a sync
+// until more appends can share it.
 //
 // Background work yields to appends: if it slows them down, the directory's job.Pacer delays the result of each
 // background job, and with it the job that would follow.
@@ -45,6 +46,8 @@ type orderedQueue struct {
 
 	mu        sync.Mutex
 	runnable  sync.Cond
+	changed   sync.Cond // wakes the worker whose commit group is delayed
+	delayEnd  *time.Timer
 	queue     job.Queue
 	taken     bool // a worker has taken jobs, and neither run nor begun them
 	available int  // workers that are not syncing a commit group; at least one
@@ -73,7 +76,8 @@ func startIO(h *Host) *ioQueues {
 		for lane := range job.Reads {
 			q := &orderedQueue{dir: job.Dir(dir), available: 1, lastDone: make(chan struct{})}
 			close(q.lastDone)
-			q.runnable.L = &q.mu
+			q.runnable.L, q.changed.L = &q.mu, &q.mu
+			q.delayEnd = time.AfterFunc(0, func() { q.update(q.queue.Resume) })
 			s.ordered[dir][lane] = q
 			s.workers.Go(func() { s.runOrdered(q, lane) })
 		}
@@ -165,6 +169,7 @@ func (q *orderedQueue) update(change func()) {
 	if wake {
 		q.runnable.Signal()
 	}
+	q.changed.Signal()
 }
 
 // take waits for jobs and returns all of them, or none once the queue is closed.
@@ -221,20 +226,51 @@ func (s *ioQueues) commit(q *orderedQueue, group CommitGroup, rest []job.Job) {
 	})
 	group.SyncSegments()
 	<-previousDone
-	s.postResults(q.dir, group.Finish())
+	s.delayFinish(q)
+	start := time.Now()
+	results := group.Finish()
+	q.synced(time.Since(start))
+	s.postResults(q.dir, results)
 	q.update(func() {
 		q.queue.Finished()
 		q.available++
 	})
 }
 
+// delayFinish waits until the oldest commit group may finish.
+func (s *ioQueues) delayFinish(q *orderedQueue) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.setDelay(q.queue.DelayFinish(time.Since(s.started))) {
+		q.changed.Wait()
+	}
+}
+
+// setDelay makes the timer wake the workers after wait, and reports whether there is any wait. The caller holds mu.
+func (q *orderedQueue) setDelay(wait time.Duration) bool {
+	if wait == 0 {
+		q.delayEnd.Stop()
+		return false
+	}
+	q.delayEnd.Reset(wait)
+	return true
+}
+
+func (q *orderedQueue) synced(took time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.queue.Synced(took)
+}
+
 // runAlone runs jobs that must not overlap with a commit group. If one is in flight, the jobs go back into the queue
-// instead, and take blocks until all groups have finished.
+// instead, and take blocks until all groups have finished. They also go back if they are delayed.
 func (s *ioQueues) runAlone(q *orderedQueue, jobs []job.Job) {
 	mayRun := false
-	q.update(func() { mayRun = q.queue.RunsAlone(jobs) })
+	start := time.Since(s.started)
+	q.update(func() { mayRun = q.queue.RunsAlone(jobs) && !q.setDelay(q.queue.DelayRun(jobs, start)) })
 	if mayRun {
 		results, pause := s.run(q.dir, jobs)
+		q.synced(time.Since(s.started) - start)
 		time.Sleep(pause)
 		s.postResults(q.dir, results)
 	}

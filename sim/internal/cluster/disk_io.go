@@ -53,6 +53,7 @@ type ioQueue struct {
 type completion struct {
 	results         []job.Result
 	fromCommitGroup bool
+	took            time.Duration // until the delivery
 }
 
 // inFlightCommit is a commit group in flight. It has three steps: job.Begin writes the segments, SyncSegments makes
@@ -62,6 +63,7 @@ type inFlightCommit struct {
 	id     uint64
 	group  *job.InFlightCommit
 	synced bool
+	took   time.Duration // the latency that was drawn for its sync
 }
 
 func (q *ioQueue) canFinish() bool { return len(q.commits) > 0 && q.commits[0].synced }
@@ -194,6 +196,10 @@ func (d *diskIO) runQueue(q *ioQueue) {
 	if !canRun {
 		return
 	}
+	if wait := q.DelayRun(jobs, time.Duration(d.machine.cluster.Kernel.Now())); wait > 0 {
+		d.machine.setTimer(wait, timerResumeQueue, q.id())
+		return
+	}
 	results, survived := d.runJobs(q.dir, jobs)
 	if survived {
 		q.running = true
@@ -204,7 +210,8 @@ func (d *diskIO) runQueue(q *ioQueue) {
 // trackCommit records a commit group that has begun, and schedules its sync. rest are the jobs that it did not take.
 func (d *diskIO) trackCommit(q *ioQueue, group *job.InFlightCommit, rest []job.Job) {
 	d.lastID++
-	q.commits = append(q.commits, &inFlightCommit{id: d.lastID, group: group})
+	c := &inFlightCommit{id: d.lastID, group: group}
+	q.commits = append(q.commits, c)
 	// Began puts the remaining jobs back. Early results tell the node that appends are readable,
 	// although they are not durable yet.
 	q.Began(group.Large(), rest)
@@ -212,7 +219,14 @@ func (d *diskIO) trackCommit(q *ioQueue, group *job.InFlightCommit, rest []job.J
 		d.machine.cluster.Count("append shown early")
 		d.scheduleDelivery(q, completion{results: early, fromCommitGroup: true})
 	}
-	d.machine.setTimer(d.drawLatency()+d.machine.cluster.SyncDelay+d.machine.CommitDelay, timerSyncCommit, d.lastID)
+	c.took = d.drawLatency() + d.machine.cluster.SyncDelay + d.machine.CommitDelay
+	d.machine.setTimer(c.took, timerSyncCommit, d.lastID)
+}
+
+// resumeQueue ends a delay of the queued jobs.
+func (d *diskIO) resumeQueue(q *ioQueue) {
+	q.Resume()
+	d.schedule(q)
 }
 
 // syncCommit makes the segments of a commit group durable.
@@ -243,6 +257,10 @@ func (d *diskIO) finishCommit(q *ioQueue) {
 	if !q.canFinish() {
 		return
 	}
+	if wait := q.DelayFinish(time.Duration(d.machine.cluster.Kernel.Now())); wait > 0 {
+		d.machine.setTimer(wait, timerFinishCommit, q.id())
+		return
+	}
 	oldest := q.commits[0]
 	q.commits = q.commits[1:]
 	var results []job.Result
@@ -250,6 +268,7 @@ func (d *diskIO) finishCommit(q *ioQueue) {
 	if !survived {
 		return
 	}
+	q.Synced(oldest.took)
 	d.machine.cluster.Count("commit group overlapped")
 	d.scheduleDelivery(q, completion{results: results, fromCommitGroup: true})
 	d.scheduleFinish(q)
@@ -321,7 +340,6 @@ func failedSyncs(disk *simdisk.Disk) int64 {
 // scheduleDelivery schedules the delivery of results, in the order of their queue.
 func (d *diskIO) scheduleDelivery(q *ioQueue, done completion) {
 	k := d.machine.cluster.Kernel
-	q.completions = append(q.completions, done)
 	delay := d.drawLatency() + q.syncTime
 	q.syncTime = 0
 	if !done.fromCommitGroup {
@@ -330,6 +348,8 @@ func (d *diskIO) scheduleDelivery(q *ioQueue, done completion) {
 	if len(done.results) == 1 {
 		delay = d.withPause(q.dir, &done.results[0], delay)
 	}
+	done.took = delay
+	q.completions = append(q.completions, done)
 	q.lastDelivery = max(q.lastDelivery, k.Now().Add(delay))
 	d.machine.setTimer(q.lastDelivery.Sub(k.Now()), timerDeliverResults, q.id())
 }
@@ -338,6 +358,9 @@ func (d *diskIO) scheduleDelivery(q *ioQueue, done completion) {
 func (d *diskIO) deliver(q *ioQueue) {
 	done := q.completions[0]
 	q.completions = q.completions[1:]
+	if !done.fromCommitGroup {
+		q.Synced(done.took)
+	}
 	for _, r := range done.results {
 		r.Dir = q.dir
 		d.pacers[q.dir].Completed(&r, time.Duration(d.machine.cluster.Kernel.Now()))

@@ -39,6 +39,7 @@ const (
 	timerDiskRepair
 	timerRunObjectTask
 	timerDeliverObjectResult
+	timerResumeQueue
 )
 
 // heldTimer is a timer that fired while the process was paused.
@@ -76,6 +77,8 @@ func (m *Machine) handleTimer(what kernel.EventType, param uint64) {
 	switch what {
 	case timerRunQueue:
 		m.io.runQueue(m.io.queue(param))
+	case timerResumeQueue:
+		m.io.resumeQueue(m.io.queue(param))
 	case timerSyncCommit:
 		m.io.syncCommit(param)
 	case timerFinishCommit:
