@@ -122,6 +122,8 @@ func (s *adminStory) partitions(lines []string) (records []metadata.Record) {
 				p.ISR = nodeList(value)
 			case "elr":
 				p.ELR = nodeList(value)
+			case "recovering":
+				p.Recovering = value == "true"
 			case "known":
 				p.LastKnownELR = nodeList(value)
 			case "leader":

@@ -282,9 +282,10 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 		preference = slices.Concat(
 			intersect(lastLeaders, to.ELR), intersect(p.ISR, to.ELR), without(to.ELR, to.Restarted), to.ELR,
 			lastLeaders, slices.DeleteFunc(slices.Clone(to.Replicas), isFull), to.Replicas)
-	case cfg.PageCache && noCompleteReplica:
+	case (cfg.PageCache || to.Recovering) && noCompleteReplica:
 		// A topic with pawl.flush=os acknowledges writes before they are synced. It accepts that a
 		// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
+		// Recovering means that the partition has already given up records; see changesForRestart.
 		preference = lastLeaders
 	}
 	var up []metadata.NodeID

@@ -54,6 +54,7 @@ type registration struct {
 	cleanShutdown bool              // the previous process shut down cleanly
 	logsRetained  bool              // the directory id is new, but the partition logs survived
 	dirs          *dirreport.Report // the broker's data directories, or nil if it reports none
+	newDefaults   bool              // its static defaults differ from those of the previous process
 }
 
 func init() { handle((*Controller).RegisterBroker) }
@@ -117,6 +118,10 @@ func (c *Controller) parseRegistration(image metadata.Image, req *kmsg.BrokerReg
 	if !ok {
 		return reg, fmt.Errorf("%w: broker %d sent a malformed list of directories", metadata.ErrInvalidRegistration, reg.Node)
 	}
+
+	defaults, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagDefaults)
+	oldDefaults, _ := image.BrokerConfig(metadata.ControllerStaticConfig, metadata.NodeDefaultsConfig(reg.Node))
+	reg.newDefaults = string(defaults) != oldDefaults
 
 	old, ok := image.Broker(reg.Node)
 	reg.cleanShutdown = ok && req.PreviousBrokerEpoch == int64(old.Epoch)
@@ -220,6 +225,8 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 	restarted := []metadata.NodeID{reg.Node}
 	// wiped means that the first data directory was replaced, and its logs are gone. A zero id is an unknown one.
 	wiped := old != nil && reg.Directory != old.Directory && old.Directory != [16]byte{} && !reg.logsRetained
+	current := s.brokerConfig()
+	previous := s.defaultsOfProcess(old)
 	var records []metadata.Record
 	for p := range s.image.PartitionsOf(reg.Node) {
 		// The node has the only replica, apart from any that a reassignment is adding, and no other node is in
@@ -229,7 +236,8 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 		inWipedDir := wiped && s.image.AssignedDir(reg.Node, p.Topic, p.Index) == metadata.DirID{}
 		logLost := inWipedDir || (!onlyReplica && reg.isDamaged(p))
 		offline := s.image.Offline(reg.Node, p) // its directory has failed; it is checked when that returns
-		mayLackUnsynced := !reg.cleanShutdown && !offline && s.ackedWithoutSync(p)
+		isUnsynced := s.ackedWithoutSync(p, current)
+		mayLackUnsynced := !reg.cleanShutdown && !offline && (isUnsynced || s.ackedWithoutSync(p, previous))
 		incomplete := logLost || mayLackUnsynced // it may lack committed records
 
 		// A partition's only replica keeps its leadership and its leader epoch if it has lost no committed
@@ -253,6 +261,10 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 		var next *metadata.Partition
 		if incomplete {
 			to.ELR = without(p.ELR, restarted)
+			// The last leader is elected without a complete replica only because of pawl.flush=os. If the topic's setting
+			// may be another by then, the mark allows that election.
+			mayLoseSetting := mayLackUnsynced && (!isUnsynced || reg.newDefaults)
+			to.Recovering = to.Recovering || mayLoseSetting && len(to.ISR)+len(to.ELR) == 0
 			next = s.buildPartitionChange(p, to, electionOnline, incompleteReplica{node: reg.Node, logLost: logLost})
 		} else {
 			next = s.buildPartitionChange(p, to, electionOnline)
@@ -295,7 +307,23 @@ func (r *registration) isDamaged(p *metadata.Partition) bool {
 
 // ackedWithoutSync reports whether a power failure can lose acknowledged records of the
 // partition. That is so with pawl.flush=os, which acknowledges a write once it is in the page cache.
-func (s *sequence) ackedWithoutSync(p *metadata.Partition) bool {
+func (s *sequence) ackedWithoutSync(p *metadata.Partition, defaults metadata.BrokerConfig) bool {
 	t, ok := s.image.TopicByID(p.Topic)
-	return ok && t.Config(s.brokerConfig()).PageCache
+	return ok && t.Config(defaults).PageCache
+}
+
+// defaultsOfProcess returns defaults with the pawl.flush that a broker's previous process may have run with. The cluster
+// uses the safest static value of its brokers, but the reports of those that have registered since may be newer.
+func (s *sequence) defaultsOfProcess(old *metadata.Broker) metadata.BrokerConfig {
+	const flush = "pawl.flush"
+	if _, isDynamic := s.image.BrokerConfig(metadata.EveryBroker, flush); old == nil || isDynamic {
+		return metadata.BrokerConfig{}
+	}
+	for b := range s.image.Brokers() {
+		reported := metadata.BrokerConfig{}.WithReportOf(s.image, b.Node)
+		if b.Epoch < old.Epoch && !s.image.DedicatedController(b.Node) && reported.Text(flush) != "os" {
+			return reported
+		}
+	}
+	return metadata.BrokerConfig{}.WithReportOf(s.image, old.Node)
 }

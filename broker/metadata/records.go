@@ -100,7 +100,7 @@ type (
 		Epoch        PartitionEpoch
 		// Recovering means that the leader came from neither the ISR nor the ELR, and has
 		// not yet reported that it has recovered (KIP-704). While it is set, the ISR
-		// holds at most the leader.
+		// holds at most the leader. With an empty ISR and ELR, it allows the last leader's election.
 		Recovering bool
 
 		// ELR holds the eligible leader replicas (KIP-966). Their removal left the ISR
