@@ -1,9 +1,13 @@
 package broker
 
-// A transaction needs its coordinator and its partitions' leaders to reach each other. A broken link between two
-// brokers fences neither, so their requests go through the controller, which both reach, for as long as it lasts.
+// Transactions, share groups and the schema registry need a coordinator and other brokers to reach each other. A broken
+// link between two brokers fences neither, so their requests go through the controller, which both reach, for as long as
+// it lasts.
 
 import (
+	"fmt"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,17 +48,30 @@ func (r *relay) observe(reply PeerReply, now clock.Instant) {
 	}
 }
 
-// relayable returns a copy of a request that may be relayed, and the copy's tags. For any other it returns nil.
-func relayable(req kmsg.Request) (kmsg.Request, *kmsg.Tags) {
-	switch req := req.(type) {
-	case *kmsg.AddPartitionsToTxnRequest:
-		c := *req
-		return &c, &c.UnknownTags
-	case *kmsg.WriteTxnMarkersRequest:
-		c := *req
-		return &c, &c.UnknownTags
+// tagsOf returns the top-level tagged fields of a request that may be relayed, and nil for any other.
+func tagsOf(req kmsg.Request) *kmsg.Tags {
+	switch link := wire.LinkOf(req); {
+	case link == wire.LinkControl, link == wire.LinkFetch:
+		return nil
+	case link == wire.LinkForward && req.Key() != kmsg.ListOffsets.Int16(): // the others are for the controller
+		return nil
 	}
-	return nil, nil
+	return reflect.ValueOf(req).Elem().FieldByName("UnknownTags").Addr().Interface().(*kmsg.Tags)
+}
+
+// withoutRelayTag returns a copy of a request that may be relayed. The copy has tagged fields of its own.
+func withoutRelayTag(req kmsg.Request) kmsg.Request {
+	value := reflect.New(reflect.TypeOf(req).Elem())
+	value.Elem().Set(reflect.ValueOf(req).Elem())
+	clone := value.Interface().(kmsg.Request)
+	tags := tagsOf(clone)
+	*tags = kmsg.Tags{}
+	tagsOf(req).Each(func(key uint32, field []byte) {
+		if key != tagRelayTo {
+			tags.Set(key, slices.Clone(field))
+		}
+	})
+	return clone
 }
 
 // nextHop returns the node to which a request for a peer is sent, and the request in the form that it needs.
@@ -65,19 +82,18 @@ func (n *Node) nextHop(to metadata.NodeID, req kmsg.Request) (metadata.NodeID, k
 	}
 	controller := n.Leader()
 	isThirdNode := controller != metadata.NoNode && controller != n.cfg.ID && controller != to
-	relayed, tags := relayable(req)
-	if relayed == nil || !isThirdNode || n.Image().FeatureLevel() < metadata.LevelClusterDefaults {
+	if !isThirdNode || tagsOf(req) == nil || n.Image().FeatureLevel() < metadata.LevelClusterDefaults {
 		return to, req
 	}
-	*tags = kmsg.Tags{} // these requests have no others at the top level
-	wire.SetTag(tags, tagRelayTo, int64(to))
+	relayed := withoutRelayTag(req)
+	wire.SetTag(tagsOf(relayed), tagRelayTo, int64(to))
 	return controller, relayed
 }
 
 // relayRequest passes on a peer's request that is meant for another node, and reports whether it has.
 func (n *Node) relayRequest(r *Request) bool {
-	req, tags := relayable(r.Body)
-	if req == nil {
+	tags := tagsOf(r.Body)
+	if tags == nil {
 		return false
 	}
 	to, ok := wire.GetTag(tags, tagRelayTo)
@@ -85,21 +101,29 @@ func (n *Node) relayRequest(r *Request) bool {
 		return false
 	}
 	assert.Reached("broker: request relayed around a broken link")
-	*tags = kmsg.Tags{}
+	req := withoutRelayTag(r.Body)
+	if produce, ok := req.(*kmsg.ProduceRequest); ok && len(r.Produce) == 1 { // dead letters, whose batch decoding has removed
+		for _, t := range produce.Topics {
+			for i := range t.Partitions {
+				t.Partitions[i].Records = slices.Clone(r.Produce[0].Batch)
+			}
+		}
+	}
 	n.relay.lastSeq++
-	n.relay.pending[n.relay.lastSeq] = r.ref()
-	n.call(relayID, metadata.NodeID(to), n.relay.lastSeq, wire.Request{Body: req})
+	n.relay.pending[n.relay.lastSeq] = wiring.Request{Caller: r.Caller, Request: &wire.Request{Body: req}}
+	n.call(relayID, metadata.NodeID(to), n.relay.lastSeq, wire.Request{Body: req, Produce: r.Produce})
 	return true
 }
 
 func (n *Node) relayHooks() wiring.Hooks {
 	n.relay = relay{failures: map[metadata.NodeID]callFailures{}, pending: map[uint64]wiring.Request{}}
 	return wiring.Hooks{Response: func(result wiring.Response) {
-		r, resp := n.relay.pending[result.Seq], result.Message()
+		r := n.relay.pending[result.Seq]
 		delete(n.relay.pending, result.Seq)
-		if resp == nil {
-			resp = r.Body.ResponseKind() // the sender takes an empty response for a lost one
+		if resp := result.Message(); resp != nil {
+			n.reply(r.Caller, resp)
+		} else {
+			n.shared.Fail(r, fmt.Errorf("%w: no response from node %d", wire.ErrCoordinatorNotAvailable, result.From))
 		}
-		n.reply(r.Caller, resp)
 	}}
 }
