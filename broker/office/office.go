@@ -130,6 +130,7 @@ type Office struct {
 	trash          trash.Sweeper // expires deleted topics and held retentions
 	evictions      Evictions
 	failovers      failoverLog
+	resignation    resignation
 	leaderless     leaderlessWarning // warns while there is no active controller
 	// outsiders tracks nodes that are not in this quorum, such as voters that have lost their data.
 	outsiders       *quorum.Outsiders
@@ -214,9 +215,11 @@ func (o *Office) Wake(now clock.Instant, out *Out) {
 	if o.runsTimers() && now >= o.sessions.NextWake() {
 		// The empty pendingResponse means that no request waits for the result.
 		for _, records := range o.controller.RunTimers(o.log.ProposedImage(), o.sessions, now) {
+			o.resignation.observe(records, now)
 			o.propose([][]metadata.Record{records}, pendingResponse{}, now, out)
 		}
 	}
+	o.reviewResignation(now, out)
 	o.removeUnregistered()
 	o.drainLogOutput(now, out)
 	o.decideUpgrades(now, out)
