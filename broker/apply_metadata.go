@@ -255,5 +255,6 @@ func (n *Node) assignWaiting() {
 // updateBrokers passes the image's brokers and this broker's epoch to the table.
 func (n *Node) updateBrokers() {
 	c := &n.cluster
+	n.listing.observeBrokers(c.image(), n.env.Clock.Now())
 	n.partitionTable.SetBrokers(n.cfg.ID, c.membership.Epoch(), partition.Brokers(c.image()), n.moment(), &n.out)
 }

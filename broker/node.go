@@ -99,6 +99,7 @@ type Node struct {
 	clockSkew  record.Timestamp // see Moment.Skew
 	linkCalls  linkCalls
 	relay      relay
+	listing    fencedListing
 
 	// exitedUntil has the time until which each peer counts as not running; see observeExit.
 	exitedUntil map[metadata.NodeID]clock.Instant
@@ -121,6 +122,7 @@ func New(cfg Config, env Env) *Node {
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		partitionTable: partition.New(cfg.Partition, env.Rand), exitedUntil: map[metadata.NodeID]clock.Instant{},
+		listing: fencedListing{librdkafka: map[uint64]bool{}},
 	}
 	n.initComponents()
 	n.openDirs()
@@ -147,6 +149,7 @@ func (n *Node) Step(ev Event) {
 			n.produce = Request{}
 		} else {
 			n.meters.peers.Received(ev.Caller, &ev.Request, now)
+			n.listing.observeRequest(&ev)
 			n.handleRequest(new(ev))
 		}
 	case JobDone:
@@ -184,6 +187,7 @@ func (n *Node) Step(ev Event) {
 
 func (n *Node) connClosed(conn uint64) {
 	n.meters.requests.ConnectionClosed(conn)
+	delete(n.listing.librdkafka, conn)
 	n.partitionTable.ConnClosed(conn, &n.out)
 	for i := range n.components {
 		if closed := n.components[i].ConnClosed; closed != nil {

@@ -163,6 +163,7 @@ func (n *Node) metadataView(r *Request) *controller.View {
 	v := &controller.View{
 		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
 		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,
+		ListsFenced: n.listing.filter(r, n.env.Clock.Now()),
 	}
 	if n.partitionTable.MetadataStale() {
 		v.Suspended = n.partitionTable.Suspended

@@ -11,10 +11,23 @@ import (
 const exitedFor = 3 * time.Second
 
 // replyToLookup responds to a client that looks for a leader or coordinator. Clients repeat a lookup on a connection that
-// they have, so that is closed if the client needs another broker, and others may have newer metadata.
+// they have, so that is closed if the client needs another broker, and another may have newer metadata.
 func (n *Node) replyToLookup(r *Request, body wire.Body, needsOther bool) {
-	sendAway := needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale() && !n.quorumHasExited()
+	sendAway := needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale() && n.otherBrokerMayBeAhead()
 	n.out.Replies = append(n.out.Replies, wire.Reply{Caller: r.Caller, Response: wire.Response{Body: body, Close: sendAway}})
+}
+
+// otherBrokerMayBeAhead reports whether a client could get newer metadata elsewhere. If not, this node may be its last
+// connection, without which some applications exit.
+func (n *Node) otherBrokerMayBeAhead() bool {
+	image, now := n.Image(), n.env.Clock.Now()
+	for b := range image.Brokers() {
+		servesClients := !b.Fenced && !image.DedicatedController(b.Node) && now >= n.exitedUntil[b.Node]
+		if b.Node != n.cfg.ID && servesClients && n.partitionTable.MayBeAhead(b.Node, now) {
+			return !n.quorumHasExited()
+		}
+	}
+	return false
 }
 
 // observeExit takes a PeerDown event. Refusals that begin only once this node is cut off may be those of a firewall.
@@ -24,8 +37,7 @@ func (n *Node) observeExit(peer metadata.NodeID) {
 	}
 }
 
-// quorumHasExited reports whether so many voters' processes have ended that the others have no controller either. This
-// node may then be a client's last connection, without which some applications exit.
+// quorumHasExited reports whether so many voters' processes have ended that the others have no controller either.
 func (n *Node) quorumHasExited() bool {
 	voters, running := n.Quorum().AppendVoters(nil), 0
 	for _, v := range voters {

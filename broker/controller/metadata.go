@@ -21,7 +21,7 @@ import (
 //     UNKNOWN_TOPIC_OR_PARTITION, and an unknown id UNKNOWN_TOPIC_ID.
 //   - An unknown topic is auto-created if auto.create.topics.enable is set and the
 //     request allows it.
-//   - Fenced brokers are not listed. A broker in controlled shutdown is.
+//   - Fenced brokers are not listed, except by View.ListsFenced. A broker in controlled shutdown is.
 //   - A partition whose leader is not listed is reported without a leader and with
 //     LEADER_NOT_AVAILABLE, because clients loop on a leader that they cannot find.
 //     From v6 the error is LISTENER_NOT_FOUND if the leader only lacks the client's
@@ -96,7 +96,8 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 // metadataBrokers lists the brokers that the client can use.
 func (v *View) metadataBrokers() (brokers []kmsg.MetadataResponseBroker) {
 	for b := range v.Image.Brokers() {
-		if b.Fenced || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
+		isListed := !b.Fenced || v.ListsFenced != nil && v.ListsFenced(b.Node)
+		if !isListed || v.Image.DedicatedController(b.Node) || !v.hasListener(b.Node) {
 			continue
 		}
 		broker := kmsg.NewMetadataResponseBroker()

@@ -32,6 +32,8 @@ type View struct {
 	ClusterTime record.Timestamp
 	// Suspended, if set, reports whether this node may have been replaced as a partition's leader.
 	Suspended func(*metadata.Partition) bool
+	// ListsFenced, if set, reports whether a Metadata response lists a broker although it is fenced.
+	ListsFenced func(metadata.NodeID) bool
 }
 
 // isUnfenced reports whether a broker is registered and unfenced.

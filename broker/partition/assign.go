@@ -58,7 +58,7 @@ func (t *Table) SetImage(image metadata.Image) {
 // It must be called before the first Assign and after every change.
 func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
 	reregistered := t.catalog.Node.Self == self && t.catalog.Node.Epoch != epoch
-	t.catalog.SetBrokers(self, epoch, brokers)
+	t.catalog.SetBrokers(self, epoch, brokers, at.Now)
 
 	// A change of brokers may let followers join or leave an ISR. An ISR that has all replicas is affected
 	// only by a full disk, so without one it suffices to review the under-replicated partitions.
@@ -103,6 +103,9 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		t.copies.assign(p, state)
 		t.throttles.assign(p, state)
 		t.repairer.Assigned(p, state, at.Now)
+		if p.Rare != nil {
+			p.Rare.RejectedAcksAll = false
+		}
 		if p.Rare != nil && !p.OutsideISRAndELR {
 			p.Rare.CatchUp = local.CatchUp{}
 		}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"time"
@@ -32,7 +33,12 @@ type candidacies struct {
 	pending  []candidacy // oldest first
 	reportAt clock.Instant
 	warned   bool // the wait for a leader has been logged
+	// joinBegan is when the node had recovered its logs, and joinEnded when it got its first partition, or 0.
+	joinBegan, joinEnded clock.Instant
 }
+
+// BeginJoin reports that the node has recovered its logs, and now waits for a controller.
+func (t *Table) BeginJoin(now clock.Instant) { t.candidacies.joinBegan = now }
 
 // A candidacy is one such partition, with the leaderless state and the time at which it began.
 type candidacy struct {
@@ -45,10 +51,17 @@ type candidacy struct {
 // replica applies that state.
 func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
 	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.Replica.Epoch()
-	if becomesLeaderless {
-		c.pending = append(c.pending, candidacy{p, next, now})
-		c.reportAt = now
+	c.joinEnded = cmp.Or(c.joinEnded, now)
+	if !becomesLeaderless {
+		return
 	}
+	since := now
+	// After a crash of all nodes, the voters have already waited for the absent ones while this node tried to join.
+	if slices.Contains(next.Restarted, c.Node.Self) {
+		since = now.Add(c.joinBegan.Sub(c.joinEnded))
+	}
+	c.pending = append(c.pending, candidacy{p, next, since})
+	c.reportAt = now
 }
 
 // report drops the candidacies that have ended and reports the logs of the others, except those that are

@@ -50,7 +50,10 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	}
 	t.listOffsets = listOffsetsHandler{Catalog: c, confirmer: &t.confirmer, remoteLookups: &t.remoteLookups, repairer: t.repairer}
 	t.confirmer = confirmer{Catalog: c, fetches: &t.fetches, checkAt: clock.Never}
-	t.isolation = isolation{Catalog: c, table: t, checkingSince: clock.Never}
+	t.isolation = isolation{
+		Catalog: c, reachability: &t.reachability, checkingSince: clock.Never, stalePeers: map[metadata.NodeID]stalePeer{},
+	}
+	t.reachability = reachability{Catalog: c, stalls: map[storage.LogID]stall{}}
 	t.followerConns = followerConns{Catalog: c, isr: &t.isr}
 	t.localIO = localIO{Catalog: c, reader: &t.reader, writer: &t.writer, disk: &t.disk, repairer: t.repairer}
 	t.reader = reader{Catalog: c, table: t}
@@ -82,7 +85,7 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 		expiring(t.fetches.deadlines.Next, t.fetches.expire),
 		{NextWake: t.fetches.nextStreamResponse, Wake: t.fetches.sendStreamResponses},
 		{NextWake: t.confirmer.nextWake, Wake: t.confirmer.wake, Drain: t.confirmer.drain},
-		{NextWake: t.isolation.nextWake, Wake: t.isolation.review, Background: true},
+		{NextWake: t.isolation.nextWake, Wake: t.isolation.review, Background: true, Configure: t.isolation.configure},
 		{NextWake: t.isr.timers.Next, Wake: t.isr.wakeDue},
 		{NextWake: func() clock.Instant { return t.candidacies.reportAt }, Wake: t.candidacies.report},
 		// The limits are refilled even while no partition waits for them.

@@ -3,7 +3,6 @@ package partition
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 )
@@ -44,18 +43,4 @@ func (c *followerConns) setConnected(node metadata.NodeID, connected bool) {
 			c.isr.schedule(p) // a follower may now leave the ISR sooner
 		}
 	}
-}
-
-// cutOff reports whether this broker is cut off from the followers of some partition.
-func (c *followerConns) cutOff(now clock.Instant) bool {
-	disconnected := 0
-	for _, b := range c.Node.Brokers {
-		if b.Disconnected && b.Active && b.ID != c.Node.Self && !c.Image.DedicatedController(b.ID) {
-			disconnected++
-		}
-	}
-	const fewest = 2 // a single follower can be removed, or could not commit alone either
-	return disconnected >= fewest && slices.ContainsFunc(c.SortedPartitions(), func(p *local.Partition) bool {
-		return p.Replica.CutOff(c.NodeFor(p), now)
-	})
 }

@@ -3,6 +3,8 @@ package partition
 // A leader that is cut off from the cluster, or whose disk hangs, does not learn that it has been replaced. Its clients
 // would wait for minutes. So a broker without a lease keeps asking the other replicas whether it still leads, and
 // suspends each partition for which too few say so. Until that ends, it treats clients as a non-leader would.
+//
+// It also tells the other brokers that it has no lease. If they all have none, no broker has newer metadata to offer.
 
 import (
 	"fmt"
@@ -13,24 +15,30 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
-
-const isolationReviewInterval = 500 * time.Millisecond
 
 var errSuspended = fmt.Errorf("%w: neither the controller nor the other replicas confirm this leader", replica.ErrNotLeader)
 
 // isolation detects that this broker cannot serve the partitions that its metadata says it leads.
 type isolation struct {
 	*local.Catalog
-	table    *Table
-	reviewAt clock.Instant // the earliest time of the next review
+	reachability   *reachability
+	sessionTimeout time.Duration // broker.session.timeout.ms, or 0 until the node has joined
+	reviewAt       clock.Instant // the earliest time of the next review
 	// checkingSince is when the broker began to ask the other replicas, or clock.Never while it gets leases.
 	checkingSince clock.Instant
 	stale         bool // see Table.MetadataStale
-	unreachable   bool // see Table.Unreachable
 	suspended     int  // how many partitions the last review suspended
+	stalePeers    map[metadata.NodeID]stalePeer
+}
+
+// stalePeer is a broker's latest notice that it has no lease.
+type stalePeer struct {
+	offset    metadata.Offset // of its metadata
+	expiresAt clock.Instant
 }
 
 // MetadataStale reports whether the controller has not confirmed this broker's metadata for several seconds.
@@ -42,12 +50,20 @@ func (t *Table) Suspended(state *metadata.Partition) bool {
 	return p != nil && p.Suspended()
 }
 
-// Unreachable reports whether a partition cannot commit because its followers cannot fetch from this broker, while the
-// controller hears from them. The broker should then give up its leaderships.
-func (t *Table) Unreachable() bool { return t.isolation.unreachable }
+// MayBeAhead reports whether another broker may have newer metadata than this one, or get it from a controller.
+func (t *Table) MayBeAhead(node metadata.NodeID, now clock.Instant) bool {
+	peer := t.isolation.stalePeers[node]
+	return now >= peer.expiresAt || peer.offset > t.catalog.Image.Offset()
+}
+
+func (s *isolation) configure(cfg metadata.BrokerConfig, _ clock.Instant) {
+	s.sessionTimeout = local.Millis(cfg.Int("broker.session.timeout.ms"))
+}
 
 // limit is how long a leader serves without any confirmation. It asks the other replicas during the second half.
-func (s *isolation) limit() time.Duration { return max(s.ConfirmTimeout, defaultConfirmTimeout) }
+func (s *isolation) limit() time.Duration {
+	return max(s.ConfirmTimeout, min(s.sessionTimeout/3, defaultConfirmTimeout))
+}
 
 // checkFrom returns when the checks begin, unless the lease is renewed.
 func (s *isolation) checkFrom() clock.Instant {
@@ -58,7 +74,7 @@ func (s *isolation) checkFrom() clock.Instant {
 }
 
 func (s *isolation) nextWake() clock.Instant {
-	if s.unreachable {
+	if s.reachability.unreachable {
 		return s.reviewAt
 	}
 	return max(s.reviewAt, s.checkFrom())
@@ -73,11 +89,12 @@ func (s *isolation) leaseRenewed(at Moment, out *Out) {
 }
 
 func (s *isolation) review(at Moment, out *Out) {
-	s.reviewAt = at.Now.Add(isolationReviewInterval)
-	s.unreachable = (s.unreachable || s.MetadataRecent(at.Now)) && s.table.followerConns.cutOff(at.Now)
+	s.reviewAt = at.Now.Add(s.limit() / 6)
+	s.reachability.review(at.Now, out)
 	checking := at.Now >= s.checkFrom()
 	if checking {
 		s.checkingSince = min(s.checkingSince, at.Now)
+		s.notifyPeers(out)
 	} else {
 		s.checkingSince = clock.Never
 	}
@@ -108,6 +125,22 @@ func (s *isolation) review(at Moment, out *Out) {
 		})
 	case s.suspended == 0 && before > 0:
 		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "no longer sending clients to other brokers"})
+	}
+}
+
+// notifyPeers tells the other brokers that this one has no lease.
+func (s *isolation) notifyPeers(out *Out) {
+	notice := &wire.LeaderCheck{Node: s.Node.Self, BrokerEpoch: s.Node.Epoch, SentAt: int64(s.Image.Offset())}
+	for _, b := range s.Node.Brokers {
+		if b.ID != s.Node.Self {
+			out.Checks = append(out.Checks, Check{To: b.ID, Req: notice})
+		}
+	}
+}
+
+func (s *isolation) handleNotice(notice *wire.LeaderCheck, now clock.Instant) {
+	if s.Broker(notice.Node) != nil {
+		s.stalePeers[notice.Node] = stalePeer{metadata.Offset(notice.SentAt), now.Add(s.limit() / 2)}
 	}
 }
 

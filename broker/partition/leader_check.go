@@ -12,9 +12,12 @@ import (
 
 func init() {
 	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
-		if check := r.Body.(*wire.LeaderCheck); check.Reply {
+		switch check := r.Body.(*wire.LeaderCheck); {
+		case check.Reply:
 			t.confirmer.handleReply(check, at, out)
-		} else {
+		case len(check.Partitions) == 0:
+			t.isolation.handleNotice(check, at.Now)
+		default:
 			t.confirmer.handleCheck(check, out)
 		}
 	})

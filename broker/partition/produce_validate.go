@@ -27,6 +27,7 @@ func checkWritable(p *local.Partition, level acks) error {
 	case p.Suspended():
 		return errSuspended
 	case level == acksAll && p.Replica.UnderMinISR():
+		p.EnsureRare().RejectedAcksAll = true
 		return wire.ErrNotEnoughReplicas
 	}
 	return nil

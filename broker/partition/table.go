@@ -27,8 +27,9 @@ type Table struct {
 	verifier         verifier        // asks the coordinator before a batch opens a transaction (KIP-890)
 	fetches          fetchHandler
 	listOffsets      listOffsetsHandler
-	confirmer        confirmer         // proves leadership for reads that arrive while there is no lease
-	isolation        isolation         // suspends the partitions that another broker may lead by now
+	confirmer        confirmer // proves leadership for reads that arrive while there is no lease
+	isolation        isolation // suspends the partitions that another broker may lead by now
+	reachability     reachability
 	followerConns    followerConns     // tracks which brokers can fetch from this one
 	localIO          localIO           // reads and appends for this broker's coordinators
 	reader           reader            // decides what a consumer or a follower may read

@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 )
 
-// maxDisconnectedLag replaces Node.MaxLag for a follower that cannot fetch. Waiting longer would only stall commits.
-const maxDisconnectedLag = 5 * time.Second
+// disconnectedLag replaces MaxLag for a follower that cannot fetch. Waiting longer would only stall commits.
+func (n *Node) disconnectedLag() time.Duration { return min(n.MaxLag/2, 5*time.Second) }
 
 func (n *Node) disconnected(f *followerProgress) bool {
 	b, _ := n.broker(f.node)
@@ -17,7 +17,7 @@ func (n *Node) disconnected(f *followerProgress) bool {
 // maxLag returns how long commits wait for a follower that lags.
 func (ls *leaderState) maxLag(f *followerProgress, n *Node) time.Duration {
 	if n.disconnected(f) && ls.connectedMeetMinimum(n) {
-		return min(n.MaxLag, maxDisconnectedLag)
+		return n.disconnectedLag()
 	}
 	return n.MaxLag
 }
@@ -33,22 +33,24 @@ func (ls *leaderState) connectedMeetMinimum(n *Node) bool {
 	return connected >= ls.minISR
 }
 
-// CutOff reports whether this leader's commits are stalled by disconnected followers that it cannot spare, and that are
-// enough to commit under another leader. One of them must be in the ISR, so each such handover shrinks it, and they end.
-// The others may have just been removed, if their connections ended first.
+// CutOff reports whether another leader could commit the writes with acks=all that this one cannot. Such a write must be
+// waiting, unless the ISR is below its minimum, when none is accepted. Enough followers for a commit must be active but
+// disconnected, and one of them must be electable.
 func (r *Replica) CutOff(n *Node, now clock.Instant) bool {
 	ls := r.leaderState
-	if ls == nil || r.highWatermark >= r.synced || ls.connectedMeetMinimum(n) {
+	awaitsCommit := len(r.pending) > r.pendingAcksOne
+	if ls == nil || !awaitsCommit && !r.UnderMinISR() || ls.connectedMeetMinimum(n) {
 		return false
 	}
 	stalled, hasSuccessor := 0, false
 	for i := range ls.followers {
 		f := &ls.followers[i]
 		b, _ := n.broker(f.node)
-		isOverdue := f.durable < r.synced && now >= max(f.caughtUpAt, ls.electedAt).Add(maxDisconnectedLag)
-		if b.Active && b.Disconnected && isOverdue {
+		isMissed := f.durable < r.synced || !f.inSync
+		isOverdue := now >= max(f.caughtUpAt, ls.electedAt, b.ActiveSince).Add(n.disconnectedLag())
+		if b.Active && b.Disconnected && isMissed && isOverdue {
 			stalled++
-			hasSuccessor = hasSuccessor || f.inSync
+			hasSuccessor = hasSuccessor || f.inSync || f.inELR
 		}
 	}
 	return hasSuccessor && stalled >= ls.minISR

@@ -71,7 +71,13 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 	}
 	for i := range ls.followers {
 		f := &ls.followers[i]
-		needsProposal = needsProposal || belongs(f) != f.inSync
+		if belongs(f) == f.inSync {
+			continue
+		}
+		needsProposal = true
+		if lag := now.Sub(max(f.caughtUpAt, ls.electedAt)); f.inSync && ls.maxLag(f, n) <= lag && lag < n.MaxLag {
+			assert.Reached("replica: disconnected follower removed early")
+		}
 	}
 	if !needsProposal && !declared.replaces(ls) {
 		return

@@ -47,6 +47,8 @@ type Broker struct {
 	Rack     string
 	// Disconnected means that the broker has no working connection on which it fetches from this one.
 	Disconnected bool
+	// ActiveSince is when this broker learned that the other had become active. It is valid while Active is set.
+	ActiveSince clock.Instant
 }
 
 // isActive reports whether a broker is active and registered with the given epoch.

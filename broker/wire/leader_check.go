@@ -14,6 +14,9 @@ import (
 // whether that knows of a newer leader. The replica sends it back with Reply set, listing only the
 // partitions for which it knows of none. Both directions are one-way messages, so that they never wait
 // behind a heartbeat.
+//
+// A check without partitions is a notice that the sender has no lease. Its SentAt is the offset of the sender's metadata.
+// It gets no reply, so older releases ignore it.
 type LeaderCheck struct {
 	privateAPI
 	Node  metadata.NodeID // the sender

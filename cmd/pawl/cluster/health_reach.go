@@ -86,7 +86,7 @@ func (r *healthReport) addUnreachable(failures map[int32]error, anyResponded boo
 		_, closedAtOnce := errors.AsType[*kgo.ErrFirstReadEOF](err)
 		switch {
 		case errors.Is(err, errDropped):
-			p.NextStep = "unless clients use another network, open that port, or correct the broker's --advertise"
+			p.NextStep = "unless clients use another network, open that port or correct the broker's --advertise; until then, stop the node, which moves its leaderships"
 		case rejecting >= 0:
 			p.Cause, p.NextStep = r.Problems[rejecting].Cause, r.Problems[rejecting].NextStep
 		case closedAtOnce:

@@ -65,7 +65,7 @@ type BrokerInfo struct {
 }
 
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
-func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo) {
+func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, now clock.Instant) {
 	c.brokers = brokers
 	c.FullBrokers = 0
 	c.anyDirFault = false
@@ -77,6 +77,10 @@ func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, b
 		c.Node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull, Rack: b.Rack}
 		j, wasKnown := slices.BinarySearchFunc(previous, b.Node, compareBrokerID)
 		c.Node.Brokers[i].Disconnected = !wasKnown || previous[j].Disconnected
+		c.Node.Brokers[i].ActiveSince = now
+		if wasKnown && previous[j].Active {
+			c.Node.Brokers[i].ActiveSince = previous[j].ActiveSince
+		}
 		c.anyDirFault = c.anyDirFault || b.DirFull || b.DirOffline
 		if b.DiskFull || b.DirFull {
 			c.FullBrokers++

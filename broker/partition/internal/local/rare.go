@@ -30,6 +30,7 @@ type RareState struct {
 	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
 	Abandoned         bool                 // the reassignment that added the replica was cancelled or replaced
 	Removed           bool                 // a reassignment has removed the replica; see Table.RetainRemoved
+	RejectedAcksAll   bool                 // a write has failed for too small an ISR since the partition's state last changed
 
 	// The follower has been receiving corrupt batches at this offset since this time, unless that is 0.
 	CorruptAt    record.Offset

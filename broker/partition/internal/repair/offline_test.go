@@ -27,7 +27,7 @@ func corruptReplica(t *testing.T, leader metadata.NodeID, elr []metadata.NodeID)
 	}
 	c := local.NewCatalog(replica.Node{}, time.Second, &local.Stats{})
 	c.Image, c.LeaseEnd = image, clock.Never
-	c.SetBrokers(1, 1, []local.BrokerInfo{{Node: 1, Epoch: 1, Active: true}, {Node: 2, Epoch: 2, Active: true}})
+	c.SetBrokers(1, 1, []local.BrokerInfo{{Node: 1, Epoch: 1, Active: true}, {Node: 2, Epoch: 2, Active: true}}, 0)
 	p := &local.Partition{Replica: *replica.New(0, 0, 0, nil)}
 	p.Topic = &local.Topic{ID: id, Name: "t", Partitions: []*local.Partition{p}}
 	p.Replica.Assigned(&replica.PartitionState{Leader: leader, Replicas: replicas, ISR: isr, ELR: elr, MinISR: 2}, &c.Node, 0, &replica.Out{})

@@ -1,0 +1,111 @@
+package partition
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// Unreachable reports whether writes fail because followers cannot fetch from this broker, while the controller hears
+// from them. The broker should then give up its leaderships.
+func (t *Table) Unreachable() bool { return t.reachability.unreachable }
+
+// reachability decides whether a broker that its followers cannot reach hands over its leaderships. A handover discards
+// the uncommitted records of all its partitions, including those that were acknowledged with acks=1.
+type reachability struct {
+	*local.Catalog
+	unreachable bool
+	warned      bool                    // the log says why the broker does not hand over in the current fault
+	stalls      map[storage.LogID]stall // the partitions for which it has handed over, until they commit
+}
+
+// stall is where a partition stood when its leader handed over.
+type stall struct {
+	leaderEpoch   record.LeaderEpoch
+	highWatermark record.Offset
+}
+
+func (r *reachability) review(now clock.Instant, out *Out) {
+	var stalled []*local.Partition
+	if r.unreachable || r.MetadataRecent(now) {
+		stalled = r.stalledPartitions(now)
+	}
+	r.unreachable = false
+	switch {
+	case len(stalled) == 0:
+		r.warned = false
+	case slices.ContainsFunc(stalled, r.stalledBefore):
+		assert.Reached("partition: handover not repeated")
+		r.warn("nothing has committed since its last handover", out)
+	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.hasOldUncommitted(p, now) }):
+		r.warn("a handover would discard records that are older than replica.lag.time.max.ms", out)
+	default:
+		r.unreachable = true
+		maps.DeleteFunc(r.stalls, func(id storage.LogID, s stall) bool {
+			p := r.Partition(id)
+			return p == nil || p.Replica.HighWatermark() > s.highWatermark
+		})
+		for _, p := range stalled {
+			r.stalls[p.LogID()] = stall{p.Replica.Epoch(), p.Replica.HighWatermark()}
+		}
+	}
+}
+
+// stalledPartitions returns the partitions in which a write with acks=all waits or was rejected, and that the followers
+// could commit without this broker.
+func (r *reachability) stalledPartitions(now clock.Instant) []*local.Partition {
+	disconnected := 0
+	for _, b := range r.Node.Brokers {
+		if b.Disconnected && b.Active && b.ID != r.Node.Self && !r.Image.DedicatedController(b.ID) {
+			disconnected++
+		}
+	}
+	const fewest = 2 // a single follower can be removed, or could not commit alone either
+	if disconnected < fewest {
+		return nil
+	}
+	var stalled []*local.Partition
+	for _, p := range r.SortedPartitions() {
+		isIdle := p.Replica.UnderMinISR() && (p.Rare == nil || !p.Rare.RejectedAcksAll)
+		if !isIdle && p.Replica.CutOff(r.NodeFor(p), now) {
+			stalled = append(stalled, p)
+		}
+	}
+	return stalled
+}
+
+// stalledBefore reports whether this broker has already handed p over, and no leader has committed anything since.
+func (r *reachability) stalledBefore(p *local.Partition) bool {
+	s, ok := r.stalls[p.LogID()]
+	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
+}
+
+// hasOldUncommitted reports whether p's next leader would lack records that this broker has held for longer than MaxLag.
+func (r *reachability) hasOldUncommitted(p *local.Partition, now clock.Instant) (found bool) {
+	if !p.Replica.UnderMinISR() || p.Replica.HighWatermark() == p.Replica.OnDisk() {
+		return false
+	}
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		b := r.Broker(f.Node)
+		isSuccessor := f.MayLead && b != nil && b.Active
+		found = found || isSuccessor && now >= f.CaughtUpAt.Add(r.Node.MaxLag)
+	})
+	return found
+}
+
+func (r *reachability) warn(reason string, out *Out) {
+	if !r.warned {
+		r.warned = true
+		out.Lines = append(out.Lines, Line{
+			Level: slog.LevelWarn, Text: "followers cannot fetch from this broker, which keeps its leaderships; repair the network",
+			Attrs: []slog.Attr{slog.String("reason", reason)},
+		})
+	}
+}
