@@ -161,6 +161,9 @@ func (c *Config) makeSmall(rng *rand.Rand) {
 		c.Search.MaxFaultMillis = pick(rng, 300, 1200, 1200, 2000)
 		c.useShortTimeouts()
 		c.Timing.ElectionMillis = 500
+		if rng.IntN(6) > 0 { // short faults then suspend leaders and remove disconnected followers
+			c.SessionMillis, c.LagMillis, c.Timing.ConfirmMillis = 600, 1000, 200
+		}
 	}
 	c.Search.FetchWaitMillis = pick(rng, 20, 60, 60, 0)
 	if rng.IntN(4) > 0 {

@@ -27,7 +27,11 @@ type lastingFault struct {
 }
 
 var lastingFaults = []lastingFault{
-	{"is killed", false, func(e *env, m *cluster.Machine, _ []node) { e.kill(m.NodeID()) }},
+	{"is killed", false, func(e *env, m *cluster.Machine, others []node) {
+		e.kill(m.NodeID())
+		e.settle()
+		e.requireEqual("the brokers that librdkafka gets", e.listedBrokers(others[0], "librdkafka"), e.NodeIDs())
+	}},
 	{"is paused", true, func(e *env, m *cluster.Machine, _ []node) { m.Pause(e.Kernel.Now().Add(time.Hour)) }},
 	{"is unplugged", true, func(e *env, m *cluster.Machine, _ []node) {
 		e.block(m.NodeID(), without(e.NodeIDs(), m.NodeID())...)
@@ -40,13 +44,7 @@ var lastingFaults = []lastingFault{
 	{"is cut from the controller", false, func(e *env, m *cluster.Machine, _ []node) {
 		e.block(m.NodeID(), e.Controller().NodeID())
 	}},
-	{"is cut from the other replicas", false, func(e *env, m *cluster.Machine, others []node) {
-		// A controller that kept its majority would fence them and stay. The manual states that limit.
-		if m == e.Controller() {
-			others = without(e.NodeIDs(), m.NodeID())
-		}
-		e.block(m.NodeID(), others...)
-	}},
+	{"is cut from the other replicas", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), others...) }},
 	{"has a broken link", false, func(e *env, m *cluster.Machine, others []node) { e.block(m.NodeID(), pick(e.rng, others...)) }},
 	{"sends its peers no large packets", false, func(e *env, m *cluster.Machine, _ []node) {
 		for _, n := range without(e.NodeIDs(), m.NodeID()) {
@@ -90,6 +88,16 @@ func (f lastingFault) play(e *env) {
 		}
 	}
 	e.commitTransaction()
+}
+
+// listedBrokers returns the brokers in a node's Metadata response to a client library.
+func (e *env) listedBrokers(to node, software string) (listed []node) {
+	conns := e.connect()
+	e.requireErrors(e.send(conns, to, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})())
+	for _, b := range e.send(conns, to, kmsg.NewPtrMetadataRequest())().(*kmsg.MetadataResponse).Brokers {
+		listed = append(listed, node(b.NodeID))
+	}
+	return listed
 }
 
 // commitTransaction needs the coordinator and the leader to reach each other, whichever nodes they are.

@@ -1,15 +1,12 @@
 package script
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -23,27 +20,6 @@ func TestDefaultClientsOutlastEachFault(t *testing.T) {
 			}
 		})
 	}
-}
-
-// This is the limit that docs/operations/cluster.md states, and that lastingFaults leaves out.
-func TestControllerThatIsCutFromItsFollowersStallsItsPartition(t *testing.T) {
-	reached := false
-	cut := lastingFault{"is cut from its followers", false, func(e *env, m *cluster.Machine, others []node) {
-		reached = m == e.Controller() && slices.Contains(others, 4) // the only node that does not vote
-		e.require(reached, "another layout")
-		e.block(m.NodeID(), others...)
-	}}
-	for seed := range uint64(200) {
-		v := play(script{"a check", cut.play}, seed).Check.First()
-		if !reached {
-			continue
-		}
-		if v == nil || !strings.Contains(v.Text, "has not succeeded") {
-			t.Errorf("seed %d: got %v, want a stall; if pawl now recovers, add the case to lastingFaults", seed, v)
-		}
-		return
-	}
-	t.Fatal("no seed has the layout")
 }
 
 func mustPlay(t *testing.T, f func(*env)) {
@@ -99,22 +75,9 @@ func TestLeaderGivesUpAfterLosingItsFollowersInTurn(t *testing.T) {
 		e.produce(acksAll, message{})
 		e.requireEqual("the ISR", e.partition().ISR, []node{2, 4})
 		e.block(2, 4)
-		e.produce(1, message{})
-		e.await("the followers commit without the leader", func() bool { return e.partition().Leader == 4 && e.inSync(3) })
-	})
-}
-
-func TestTransactionCommitsAcrossABrokenLink(t *testing.T) {
-	mustPlay(t, func(e *env) {
-		e.boot(3, 1, cluster.Setting("transaction.state.log.num.partitions", 1))
-		e.retry(&kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{group}})
-		move := reassignment(2, 1, 3)
-		move.Topics[0].Topic = metadata.TransactionState
-		e.request(1, move)
-		e.send(e.conns, 1, &kmsg.ElectLeadersRequest{TimeoutMillis: timeoutMillis})()
-		e.create(topic, 1, 3, 1)
-		e.block(2, 3)
-		e.commitTransaction()
+		e.keepWriting(maxOutage)
+		e.requireEqual("the leader", e.partition().Leader, 4)
+		e.require(e.inSync(3), "the other follower has not joined the ISR")
 	})
 }
 
@@ -134,4 +97,12 @@ func TestOnlyASurvivorKeepsTheConnectionOfALookup(t *testing.T) {
 			e.requireEqual("the connection is open", e.conns.Connected(0), othersExit)
 		})
 	}
+}
+
+// Health advises this step, since the cluster cannot see the fault.
+func TestStoppingANodeThatClientsCannotReachRestoresService(t *testing.T) {
+	mustPlay(t, lastingFault{"is cut from its clients, and stopped", true, func(e *env, m *cluster.Machine, _ []node) {
+		e.Net.Block(m.Host(), cluster.ClientHost(0))
+		e.stop(m.NodeID())
+	}}.play)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -77,7 +78,8 @@ func killWithDoubtfulTail(e *env, leader node) {
 	}
 }
 
-// awaitAbsentNode restarts all nodes but one. A quorum of three, and then a partition, must wait for that node.
+// awaitAbsentNode restarts all nodes but one. A quorum of three and a partition must wait for that node, both counting
+// from the restart.
 func awaitAbsentNode(e *env) {
 	const (
 		wait         = 1500 * time.Millisecond
@@ -89,12 +91,14 @@ func awaitAbsentNode(e *env) {
 	if unlimited {
 		e.config.Timing.RecoveryWaitMillis = -1
 	}
+	var restartedAt clock.Instant
 	requireWait := func(what string, done func() bool) {
 		if unlimited {
 			e.never(wait, what+" despite an unlimited wait", done)
 			return
 		}
-		took := e.await(what, done)
+		e.await(what, done)
+		took := e.Kernel.Now().Sub(restartedAt)
 		e.require(took >= wait && took < wait+electionTime, "%s after %v", what, took)
 	}
 	e.boot(max(voters, 3), voters)
@@ -105,6 +109,7 @@ func awaitAbsentNode(e *env) {
 		e.produce(acksAll, message{})
 		e.kill(e.NodeIDs()...)
 	}
+	restartedAt = e.Kernel.Now()
 	e.start(without(e.NodeIDs(), absent)...)
 	if voters == 3 {
 		requireWait("a controller is elected", func() bool { return e.Controller() != nil })

@@ -1,0 +1,228 @@
+package script
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+var commitModes = []string{"isr", "quorum"}
+
+const largeValueBytes = 6000
+
+// dropLargePackets drops them in both directions between a node and some others, until the returned function is called.
+func (e *env) dropLargePackets(n node, others ...node) (heal func()) {
+	for _, other := range others {
+		e.Net.DropLargePackets(e.Machine(n).Host(), e.Machine(other).Host())
+		e.Net.DropLargePackets(e.Machine(other).Host(), e.Machine(n).Host())
+	}
+	return e.Net.Heal
+}
+
+// keepWriting sends a large record with acks=all to the leader twice a second, and returns how often the leader changed.
+func (e *env) keepWriting(d time.Duration) (changes int) {
+	leader := e.partition().Leader
+	for end := e.Kernel.Now().Add(d); e.Kernel.Now() < end; e.RunFor(500 * time.Millisecond) {
+		if current := e.partition().Leader; current != leader && current != metadata.NoNode {
+			leader = current
+			changes++
+		}
+		batch := record.NewBuilder().Append(e.Clocks.Now(), nil, make([]byte, largeValueBytes)).Build(record.Options{})
+		e.conns.SendToNode(int(leader-1), kafka.ProduceRequest(firstPartition, batch, 400*time.Millisecond), func(kmsg.Response, error) {})
+	}
+	return changes
+}
+
+func TestLeaderKeepsAcksOneRecordsWhileNoWriteWaits(t *testing.T) {
+	for _, mode := range commitModes {
+		for _, seconds := range []int{12, 60} {
+			mustPlay(t, func(e *env) {
+				e.bootWithCommit(4, mode)
+				e.create(topic, 1, 2, 3, 4)
+				e.requireEqual("the controller", e.ControllerID(), 1) // large health reports would delay the leader's heartbeats
+				heal := e.dropLargePackets(2, 3, 4)
+				for range seconds {
+					e.produce(1, message{valueBytes: largeValueBytes})
+					e.never(time.Second, "the leader hands over", func() bool { return e.partition().Leader != 2 })
+				}
+				heal()
+				e.settle()
+				e.requireEqual("the offset after the acknowledged records", e.produce(acksAll, message{}).BaseOffset, seconds)
+			})
+		}
+	}
+}
+
+func TestLateWriteDoesNotCostOldRecords(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(4, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.dropLargePackets(2, 3, 4)
+		e.produce(1, message{valueBytes: largeValueBytes})
+		e.never(time.Minute, "the leader hands over", func() bool { return e.partition().Leader != 2 })
+		e.requireEqual("the changes of leader", e.keepWriting(20*time.Second), 0)
+	})
+}
+
+func TestHandoversEndWhenNoneHelps(t *testing.T) {
+	for _, mode := range commitModes {
+		mustPlay(t, func(e *env) {
+			e.bootWithCommit(3, mode)
+			e.create(topic, 1, 1, 2, 3)
+			e.produce(acksAll, message{})
+			e.dropLargePackets(1, 2, 3)
+			heal := e.dropLargePackets(2, 3)
+			changes := e.keepWriting(2 * time.Minute)
+			e.require(changes <= 3, "%s: the leader changed %d times, more than once for each broker", mode, changes)
+			heal()
+			e.settle()
+			e.produce(acksAll, message{})
+
+			// The commit lets the same brokers hand over again.
+			leader := e.partition().Leader
+			e.dropLargePackets(leader, without(e.NodeIDs(), leader)...)
+			e.requireEqual("the changes of leader in a later fault", e.keepWriting(maxOutage), 1)
+		})
+	}
+}
+
+func TestReturningFollowersCauseNoHandover(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(4, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.kill(3, 4)
+		e.settle()
+		e.keepWriting(10 * time.Second)
+		// They reach the controller at once, and the leader only after a moment.
+		unblock := e.block(2, 3, 4)
+		e.start(3, 4)
+		changes := e.keepWriting(3 * time.Second)
+		unblock()
+		e.requireEqual("the changes of leader", changes+e.keepWriting(10*time.Second), 0)
+	})
+}
+
+func TestControllerThatIsCutFromItsFollowersHandsOver(t *testing.T) {
+	for _, mode := range commitModes {
+		mustPlay(t, func(e *env) {
+			e.config.MinISR, e.config.Commit = 2, swarm.QuorumByDefault
+			e.boot(5, 5)
+			controller := e.Controller().NodeID()
+			others := without(e.NodeIDs(), controller)
+			e.create(topic, 1, controller, others[0], others[1])
+			e.configure(topic, metadata.CommitConfig, mode)
+			e.produce(acksAll, message{})
+			e.RunFor(2 * time.Second)
+			e.block(controller, others[0], others[1])
+			e.keepWriting(maxOutage)
+			e.produce(acksAll, message{})
+		})
+	}
+}
+
+func TestControllerResignsAtMostOnceForABrokerThatIsDown(t *testing.T) {
+	for _, c := range []struct {
+		silent   bool
+		replicas int
+		want     int
+	}{{false, 1, 0}, {true, 3, 0}, {true, 1, 1}} {
+		mustPlay(t, func(e *env) {
+			e.bootWithCommit(3, "isr")
+			controller := e.Controller()
+			nodes := append(without(e.NodeIDs(), controller.NodeID()), controller.NodeID())
+			e.create(topic, 1, nodes[:c.replicas]...)
+			if c.silent {
+				e.block(nodes[0], nodes[1:]...)
+			} else {
+				e.kill(nodes[0])
+			}
+			changes := 0
+			e.RunUntil(3*time.Minute, func() bool {
+				if current := e.Controller(); current != nil && current != controller {
+					controller = current
+					changes++
+				}
+				return false
+			})
+			e.require(changes == c.want, "%+v: the controller changed %d times", c, changes)
+		})
+	}
+}
+
+// dedicatedController makes the first node a controller without a broker.
+type dedicatedController struct{ cluster.NopObserver }
+
+func (dedicatedController) Starting(m *cluster.Machine, cfg *broker.Config) {
+	if m.NodeID() == 1 {
+		cfg.Role = metadata.ControllerRole
+	}
+}
+
+func TestLookupKeepsItsConnectionUnlessAnotherBrokerCanKnowBetter(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault    func(e *env)
+		wantOpen bool
+	}{
+		"the controller is paused": {func(e *env) { e.Machine(1).Pause(e.Kernel.Now().Add(time.Hour)) }, true},
+		"only this broker is cut":  {func(e *env) { e.block(3, 1) }, false},
+		"the others knew more when the controller stopped": {func(e *env) {
+			e.block(3, 1)
+			e.RunFor(10 * time.Second)
+			e.Machine(1).Pause(e.Kernel.Now().Add(time.Hour))
+		}, false},
+	} {
+		mustPlay(t, func(e *env) {
+			e.observers = append(e.observers, dedicatedController{})
+			e.boot(4, 1)
+			e.create(topic, 1, 2, 3, 4)
+			c.fault(e)
+			for second := range 30 {
+				e.RunFor(time.Second)
+				if second < 5 && !c.wantOpen {
+					continue // the broker does not know yet that its metadata is stale
+				}
+				e.request(3, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}})
+				e.RunFor(100 * time.Millisecond)
+				e.requireEqual(name+": the connection is open", e.conns.Connected(3-1), c.wantOpen)
+			}
+		})
+	}
+}
+
+func TestRecoveryWaitsOverlap(t *testing.T) {
+	const wait = 45 * time.Second
+	mustPlay(t, func(e *env) {
+		e.bootWithCommit(3, "quorum")
+		e.create(topic, 1, 1, 2, 3)
+		e.produce(acksAll, message{})
+		e.RunFor(time.Second)
+		e.kill(1, 2, 3)
+		e.start(2, 3)
+		hasNewLeader := func() bool { return e.partition().Leader > 1 }
+		e.never(wait-time.Second, "a leader is elected before the wait has passed", hasNewLeader)
+		e.await("a leader is elected", hasNewLeader)
+	})
+}
+
+func TestFencedBrokerStaysListedForLibrdkafka(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.stop(3)
+		e.settle()
+		e.requireEqual("the brokers that Java gets", e.listedBrokers(2, "apache-kafka-java"), []node{1, 2})
+		e.RunFor(20 * time.Second)
+		e.requireEqual("the brokers that librdkafka gets", e.listedBrokers(2, "confluent-kafka-python"), []node{1, 2, 3})
+		e.RunFor(11 * time.Second)
+		e.requireEqual("the brokers that librdkafka gets later", e.listedBrokers(2, "librdkafka"), []node{1, 2})
+	})
+}
