@@ -37,6 +37,7 @@ const (
 
 var faults = []fault{
 	{name: "healthy"},
+	{name: "restarted", inject: restart, cause: `.`},
 	{name: "killed", inject: kill, cause: `is not running`},
 	{name: "silent", inject: silence, cause: unresponsive},
 	{name: "paused", inject: pause, repair: resume, cause: unresponsive},
@@ -69,6 +70,13 @@ func freezeDisk(b *testbed)        { b.disk(b.victim).freeze(b.t) }
 func thawDisk(b *testbed)          { b.disk(b.victim).thaw(b.t) }
 func fillDisk(b *testbed)          { b.disk(b.victim).fill(b.t) }
 func freeDisk(b *testbed)          { must(b.t, os.Remove(b.disk(b.victim).ballast())) }
+
+func restart(b *testbed) {
+	victim := b.node(b.victim)
+	must(b.t, victim.Signal(syscall.SIGTERM))
+	must(b.t, victim.Wait())
+	must(b.t, victim.Start())
+}
 
 // cutNameServers also makes two nodes reconnect, since open connections need no names.
 func cutNameServers(servers ...host) func(*testbed) {
