@@ -42,6 +42,8 @@ type chore struct {
 	run func(n *steppedNode, size int)
 	// bytesPerItem is what one step may allocate for each item because its request or response lists them all.
 	bytesPerItem uint64
+	// objectsPerItem is the like for a request whose entries each have a line in the audit log.
+	objectsPerItem uint64
 }
 
 // stateKinds is filled by the init functions of the files bounded_*_test.go.
@@ -59,7 +61,7 @@ func TestLargestStepDoesNotGrowWithState(t *testing.T) {
 			small, large := kind.measure(t, kind.small, testSliceItems), kind.measure(t, size, testSliceItems)
 			for i, c := range kind.chores {
 				// The constants cover the growth of a map or a buffer, which may fall into any step.
-				if got, limit := large[i].objects, 2*small[i].objects+100; got > limit {
+				if got, limit := large[i].objects, 2*small[i].objects+c.objectsPerItem*uint64(size)+100; got > limit {
 					t.Errorf("%s: a step allocates %d objects at size %d, and %d at size %d", c.name, got, size, small[i].objects, kind.small)
 				}
 				if got, limit := large[i].bytes, 2*small[i].bytes+c.bytesPerItem*uint64(size)+32<<10; got > limit {

@@ -68,6 +68,7 @@ type Node struct {
 	steppedAt clock.Instant // the time of the last event
 	// budget limits the work of long tasks in the current Step.
 	budget component.Budget
+	tasks  component.Tasks[partition.Out] // the requests that are handled in parts
 
 	// out collects the output of the partition table, and the responses and log lines of
 	// the other components. flush drains it, and every Step reuses its slices.
@@ -218,7 +219,7 @@ func (n *Node) NextWake() clock.Instant {
 	if n.phase == closing {
 		return clock.Never
 	}
-	next := min(n.partitionTable.NextWake(), n.nextMonitorTick())
+	next := min(n.partitionTable.NextWake(), n.nextMonitorTick(), n.tasks.NextWake())
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
@@ -248,6 +249,8 @@ func (n *Node) wake() {
 	}
 	n.working(timerKinds[tieringID])
 	n.tiering.Poll()
+	n.working("part of a large request")
+	n.tasks.Wake(n.moment(), &n.out)
 	n.working("monitor")
 	n.wakeMonitor()
 	n.working("")

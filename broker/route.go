@@ -96,6 +96,9 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 		}
 		return ok
 	case api.Image:
+		if r.Peer == wire.NoPeer && n.handleInParts(r) {
+			return true
+		}
 		resp, ok := n.metadataView(r).Answer(r.Body)
 		if ok {
 			n.reply(r.Caller, resp)
@@ -103,7 +106,9 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 		return ok
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
-			n.forward(r)
+			if !n.handleInParts(r) {
+				n.forward(r)
+			}
 		} else {
 			view := n.metadataView(r)
 			view.AdmitMutation = n.admission.Quotas.MutationLimit(r.ref())

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -173,11 +174,23 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, req *kmsg.Meta
 		linkwire.SetOwned(&topic.UnknownTags)
 	}
 	topic.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
+	var ids []int32 // the lists of the partitions share its arrays
+	list := func(nodes []metadata.NodeID) []int32 {
+		if ids == nil || cap(ids) < len(nodes) {
+			ids = make([]int32, 0, 2*len(nodes)*int(t.Partitions))
+		}
+		for _, n := range nodes {
+			ids = append(ids, int32(n))
+		}
+		filled := slices.Clip(ids)
+		ids = ids[len(ids):]
+		return filled
+	}
 	for p := range v.Image.Partitions(t.ID) {
 		partition := kmsg.NewMetadataResponseTopicPartition()
 		partition.Partition = p.Index
 		partition.Leader, partition.LeaderEpoch = int32(v.listedLeader(p)), int32(p.LeaderEpoch)
-		partition.Replicas, partition.ISR = toInt32s(p.Replicas), toInt32s(p.ISR)
+		partition.Replicas, partition.ISR = list(p.Replicas), list(p.ISR)
 		if p.Reassigning() && backupwire.TargetReplicas.In(&req.UnknownTags) {
 			partition.Replicas = toInt32s(targetReplicas(p))
 		}

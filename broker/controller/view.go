@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"slices"
-
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -99,6 +97,11 @@ func toInt32s(list []metadata.NodeID) []int32 {
 
 // offlineReplicas returns the replicas of p whose broker is fenced or unregistered, or whose data directory is
 // offline.
-func (v *View) offlineReplicas(p *metadata.Partition) []metadata.NodeID {
-	return slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return v.isUnfenced(n) && !v.Image.Offline(n, p) })
+func (v *View) offlineReplicas(p *metadata.Partition) (offline []metadata.NodeID) {
+	for _, n := range p.Replicas {
+		if !v.isUnfenced(n) || v.Image.Offline(n, p) {
+			offline = append(offline, n)
+		}
+	}
+	return offline
 }

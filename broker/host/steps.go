@@ -107,7 +107,7 @@ func (m *stepMeter) report(took time.Duration, now clock.Instant) {
 		step.Kind, step.Subject = m.longestPart, strings.TrimSpace("during "+step.Kind+" "+step.Subject)
 	}
 	if m.trace != nil {
-		step.CPU = threadCPUTime() - m.startCPU
+		step.CPU = min(threadCPUTime()-m.startCPU, took) // it is read a little after now
 		select {
 		case *m.trace <- step:
 		default:

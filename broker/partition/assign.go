@@ -100,6 +100,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	if state.LeaderEpoch >= p.Replica.Epoch() && state.Epoch >= p.Replica.PartitionEpoch() {
 		p.OutsideISRAndELR = !slices.Contains(state.ISR, t.catalog.Node.Self) && !slices.Contains(state.ELR, t.catalog.Node.Self) && state.Leader != t.catalog.Node.Self
 		p.UncleanLeader = state.Recovering && state.Leader == t.catalog.Node.Self
+		p.QuorumCommit = state.Quorum.Active()
 		t.copies.assign(p, state)
 		t.throttles.assign(p, state)
 		t.repairer.Assigned(p, state, at.Now)

@@ -97,6 +97,7 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 		expiring(t.remoteLookups.deadlines.Next, t.remoteLookups.expire),
 		{NextWake: t.leaderResets.nextWake, Wake: t.leaderResets.wake},
 		{NextWake: t.rescues.retries.Next, Wake: t.rescues.wake},
+		{NextWake: t.catalog.Tasks.NextWake, Wake: t.catalog.Tasks.Wake},
 		{NextWake: t.maintenance.nextWake, Wake: t.maintenance.wake, Background: true},
 		{Jobs: []job.Job{job.Recompress{}, job.FindInvalid{}, job.CheckSchemas{}}, Done: t.batchJobs.jobDone, Drain: t.batchJobs.drain},
 		{Jobs: []job.Job{job.Truncate{}, job.Reset{}}, Done: t.follower.truncationDone},

@@ -20,6 +20,7 @@ type maintenance struct {
 	fileDeleteDelay                   time.Duration // the broker's default
 	retentionInterval, expiryInterval time.Duration
 	retentionAt, expireAt, flushAt    clock.Instant
+	retention                         local.Sweep
 
 	unstable          map[*local.Partition]bool // partitions that may have an open transaction
 	oldestTransaction time.Duration             // the age of the oldest one, as last measured

@@ -17,14 +17,16 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 	if !m.CleanupEnabled() {
 		return
 	}
-	if !m.MetadataRecent(at.Now) { // the retention settings may be out of date
-		m.retentionAt = min(m.retentionAt, at.Now.Add(local.RetryDelay))
+	if m.retention.Running() || !m.retentionCurrent(at) {
 		return
 	}
-	// advanceStart submits one job for each partition whose log start offset advances, so the growth of
-	// out.Jobs counts them.
-	jobsBefore := len(out.Jobs)
-	for _, p := range m.SortedPartitions() {
+	deletions := 0
+	m.retention.Visit = func(p *local.Partition, at Moment, out *Out) bool {
+		if at.Budget.Spend(1); !m.retentionCurrent(at) {
+			return true
+		}
+		// advanceStart submits one job if the log start offset advances.
+		jobsBefore := len(out.Jobs)
 		if p.IsTiered() {
 			m.table.tier.Check(p.LogID())
 			m.table.rescues.expire(p, at, out)
@@ -32,14 +34,30 @@ func (m *maintenance) enforceRetention(at Moment, out *Out) {
 			expiredBelow := p.CleanupLog().ExpiredBelow(at.Cluster)
 			m.table.deletions.advanceStart(p, max(expiredBelow, maxFollowerLogStart(p)), out)
 		}
+		deletions += len(out.Jobs) - jobsBefore
+		return true
 	}
-	if n := len(out.Jobs) - jobsBefore; n > 0 {
-		assert.Reached("partition: segments expired")
-		m.Stats.RetentionDeletions += int64(n)
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments",
-			Attrs: []slog.Attr{slog.Int("partitions", n)}})
+	m.retention.Done = func(at Moment, out *Out) {
+		if deletions > 0 {
+			assert.Reached("partition: segments expired")
+			m.Stats.RetentionDeletions += int64(deletions)
+			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "deleting expired segments",
+				Attrs: []slog.Attr{slog.Int("partitions", deletions)}})
+		}
+		if m.retentionCurrent(at) {
+			m.table.partialRetention.search(at, out)
+		}
 	}
-	m.table.partialRetention.search(at, out)
+	m.StartSweep(&m.retention, at, out)
+}
+
+// retentionCurrent reports whether the retention settings are up to date, and otherwise schedules another check soon.
+func (m *maintenance) retentionCurrent(at Moment) bool {
+	current := m.MetadataRecent(at.Now)
+	if !current {
+		m.retentionAt = min(m.retentionAt, at.Now.Add(local.RetryDelay))
+	}
+	return current
 }
 
 // maxFollowerLogStart is the highest log start offset of an in-sync follower. It exceeds

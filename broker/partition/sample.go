@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -128,8 +129,7 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 			if p != nil {
 				summarize(p, s.Now, &s.Replicas)
 				countIf(&s.Replicas.Waiting, isWaiting(p))
-				state, ok := t.catalog.Image.Partition(tp.ID, p.Index)
-				countIf(&s.Replicas.QuorumCommit, ok && state.Quorum.Active())
+				countIf(&s.Replicas.QuorumCommit, p.QuorumCommit)
 				t.summarizeRemote(p, &s.Tiering)
 				s.Dirs[p.Dir].SizeBytes += p.View.Size()
 			}
@@ -171,11 +171,13 @@ func (t *Table) waitingPartitions(now clock.Instant) func(*local.Partition) bool
 func (t *Table) samplePartitions(s *telemetry.Sample, isWaiting func(*local.Partition) bool) {
 	s.Topics = make([]telemetry.Topic, 0, len(t.catalog.Topics))
 	s.Partitions = make([]telemetry.Partition, 0, s.Replicas.Count)
+	var followers []telemetry.Follower // the partitions share its arrays
 	for _, tp := range t.catalog.SortedTopics() {
 		topicSample := telemetry.Topic{Name: tp.Name, Traffic: tp.Traffic}
 		for _, p := range tp.Partitions {
 			if p != nil {
-				part := samplePartition(p, s.Now)
+				part := samplePartition(p)
+				part.Followers, followers = sampleFollowers(p, s.Now, followers)
 				part.Waiting, part.Failure = isWaiting(p), p.Failure(s.Now)
 				part.Remote = t.sampleRemote(p)
 				if p.IsRepairing() {
@@ -250,7 +252,7 @@ func followerLag(p *local.Partition, f replica.FollowerStatus) int64 {
 }
 
 // samplePartition returns the metrics of one partition. A retention of -1 means that there is no limit.
-func samplePartition(p *local.Partition, now clock.Instant) telemetry.Partition {
+func samplePartition(p *local.Partition) telemetry.Partition {
 	r, cfg := &p.Replica, &p.Topic.Config
 	s := telemetry.Partition{
 		Topic: p.Topic.Name, TopicID: p.Topic.ID, Index: p.Index, Dir: int(p.Dir), Leader: r.Leading(),
@@ -275,8 +277,19 @@ func samplePartition(p *local.Partition, now clock.Instant) telemetry.Partition 
 		s.SizeBytes += segment.Bytes
 		s.NewestMillis = max(s.NewestMillis, int64(maxTimestamp))
 	}
-	r.EachFollower(func(f replica.FollowerStatus) {
-		s.Followers = append(s.Followers, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: followerLag(p, f), TrailsBy: trailsBy(f, now)})
-	})
 	return s
+}
+
+// sampleFollowers describes a leader's followers in the capacity of spare, and returns what is left of that.
+func sampleFollowers(p *local.Partition, now clock.Instant, spare []telemetry.Follower) (followers, left []telemetry.Follower) {
+	p.Replica.EachFollower(func(f replica.FollowerStatus) {
+		if len(spare) == cap(spare) {
+			spare = slices.Grow(spare, 256)
+		}
+		spare = append(spare, telemetry.Follower{Node: f.Node, InSync: f.InSync, Lag: followerLag(p, f), TrailsBy: trailsBy(f, now)})
+	})
+	if len(spare) == 0 {
+		return nil, spare
+	}
+	return slices.Clip(spare), spare[len(spare):]
 }

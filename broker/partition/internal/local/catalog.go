@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/listeners"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
@@ -23,6 +24,7 @@ import (
 // Catalog holds the open partitions and what the broker knows of the cluster.
 type Catalog struct {
 	Events Dispatcher
+	Tasks  component.Tasks[Out]
 	Stats  *Stats
 
 	Topics     map[string]*Topic

@@ -43,6 +43,7 @@ type Partition struct {
 	Dir                  job.Dir // the data directory that holds the log
 
 	LeaderISRSize int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
+	QuorumCommit  bool  // in the last assignment, for metrics
 	AppendedBytes int64 // since the partition was opened
 }
 

@@ -157,7 +157,12 @@ func (r *row) upload(ctx context.Context) error {
 		}
 		return err
 	})
-	return cmp.Or(err, r.configure(ctx, "remote.storage.enable=false", "remote.log.delete.on.disable=true"))
+	if err != nil {
+		return err
+	}
+	return retry(ctx, pollInterval, func() error {
+		return r.configure(ctx, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
+	})
 }
 
 func (r *row) trim(ctx context.Context) error {
