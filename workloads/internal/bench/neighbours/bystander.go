@@ -57,7 +57,7 @@ func probes(r *row) []*probe {
 			return pick(addrs, err, i)
 		}
 		all = append(all,
-			&probe{route: leader, request: produceRequest(bystanderID, int32(i), batch(noProducer, 100))},
+			&probe{route: leader, request: produceRequest(bystanderID, int32(i), batch(0, noProducer, 100))},
 			&probe{route: leader, request: fetchRequest(bystanderID, int32(i), 0)},
 			&probe{route: func(context.Context) (string, error) { return n.Addr, nil }, request: metadataRequest(bystanderID)})
 	}

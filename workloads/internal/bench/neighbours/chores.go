@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// choreTopic has one partition, which the chores upload, trim and compact. It holds the producer ids and the segments
+	// choreTopic has one partition, which the chores trim, compact and upload. It holds the producer ids and the segments
 	// of those neighbours.
 	choreTopic    = "chores"
 	snapshotBytes = 1 << 20
@@ -28,9 +28,9 @@ const (
 var chores = []phase{
 	{"list and describe", (*row).listAndDescribe},
 	{"scrape and console", (*row).browse},
-	{"upload", (*row).upload},
 	{"retention", (*row).trim}, // a checkpoint then removes the files
 	{"compaction", (*row).compact},
+	{"upload", (*row).upload},
 	{"metadata snapshot", (*row).forceSnapshot},
 	{"coordinator load", (*row).moveCoordinators},
 	{"monitoring", func(_ *row, ctx context.Context) error { // a window of the predictor, and two of the monitor
@@ -147,7 +147,7 @@ func (r *row) upload(ctx context.Context) error {
 	if r.system != systemPawl {
 		return nil
 	}
-	if err := r.configure(ctx, "remote.storage.enable=true"); err != nil {
+	if err := cmp.Or(r.configure(ctx, "cleanup.policy=delete"), r.configure(ctx, "remote.storage.enable=true")); err != nil {
 		return err
 	}
 	err := retry(ctx, pollInterval, func() error {
@@ -157,12 +157,7 @@ func (r *row) upload(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return retry(ctx, pollInterval, func() error {
-		return r.configure(ctx, "remote.storage.enable=false", "remote.log.delete.on.disable=true")
-	})
+	return cmp.Or(err, r.configure(ctx, "remote.log.copy.disable=true"))
 }
 
 func (r *row) trim(ctx context.Context) error {

@@ -62,7 +62,7 @@ func (r *row) commitInGroups(ctx context.Context) error {
 	if err := r.createTopics(ctx, []string{neighbourID}, partitions, len(r.Nodes)); err != nil {
 		return err
 	}
-	if err := r.produce(ctx, neighbourID, partitions, func(int) []byte { return batch(noProducer, 1) }); err != nil {
+	if err := r.produce(ctx, neighbourID, partitions, func(i int) []byte { return batch(i, noProducer, 1) }); err != nil {
 		return err
 	}
 	expiry := time.Now().Add(r.stateLifetime())
@@ -79,11 +79,11 @@ func (r *row) initProducers(ctx context.Context) error {
 
 func (r *row) writeFromProducers(ctx context.Context) error {
 	const valueBytes, batchBytes, segments = 10, 80, 8
-	return r.fillChoreTopic(ctx, r.size*batchBytes/segments, r.size, func(i int) []byte { return batch(int64(i), valueBytes) })
+	return r.fillChoreTopic(ctx, r.size*batchBytes/segments, r.size, func(i int) []byte { return batch(i, int64(i), valueBytes) })
 }
 
 func (r *row) writeSegments(ctx context.Context) error {
-	return r.fillChoreTopic(ctx, 300, r.size, func(int) []byte { return batch(noProducer, 100) })
+	return r.fillChoreTopic(ctx, 300, r.size, func(i int) []byte { return batch(i, noProducer, 100) })
 }
 
 // createPartitions creates topics of 100 partitions. One in ten gets records, since files take long to create.
@@ -95,7 +95,7 @@ func (r *row) createPartitions(ctx context.Context) error {
 		if err := r.createTopics(ctx, names, partitions, len(r.Nodes)); err != nil {
 			return err
 		}
-		if err := r.produce(ctx, names[0], partitions, func(int) []byte { return batch(noProducer, 1) }); err != nil {
+		if err := r.produce(ctx, names[0], partitions, func(i int) []byte { return batch(i, noProducer, 1) }); err != nil {
 			return err
 		}
 	}

@@ -28,9 +28,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// batch encodes one record. All records have the same key, so that compaction removes them.
-func batch(producerID int64, valueBytes int) []byte {
-	record := kmsg.Record{Key: []byte("k"), Value: make([]byte, valueBytes)}
+// batch encodes the record with a number. Two records in turn have one key, so that compaction removes half of them.
+func batch(number int, producerID int64, valueBytes int) []byte {
+	record := kmsg.Record{Key: binary.BigEndian.AppendUint32(nil, uint32(number/2)), Value: make([]byte, valueBytes)}
 	record.Length = int32(len(record.AppendTo(nil)) - 1)
 	now := time.Now().UnixMilli()
 	b := kmsg.RecordBatch{

@@ -110,8 +110,8 @@ func (r *row) prepare(ctx context.Context) error {
 		return err
 	}
 	if !r.neighbour.fillsChoreTopic {
-		const segments = 8
-		if err := r.fillChoreTopic(ctx, 1<<20, segments, func(int) []byte { return batch(noProducer, 600<<10) }); err != nil {
+		const segments = 12
+		if err := r.fillChoreTopic(ctx, 1<<20, segments, func(i int) []byte { return batch(i, noProducer, 600<<10) }); err != nil {
 			return err
 		}
 	}
