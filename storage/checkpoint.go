@@ -117,7 +117,7 @@ func (cs *checkpointStarter) BeginCheckpoint(snapshots []Snapshot) error {
 	}
 	for _, snap := range snapshots {
 		if l := cs.logs[snap.Log]; l != nil {
-			l.snapshot, l.snapshotEnd = snap.Data, l.state.end
+			l.snapshot, l.snapshotEnd = snap.Bytes(), l.state.end
 			cs.writer.markChanged(snap.Log)
 		}
 	}

@@ -31,6 +31,8 @@ type CompactionPlan struct {
 	// KeepHeaders lists, in ascending order, the base offsets of batches whose
 	// header must stay because producer state is rebuilt from it.
 	KeepHeaders []record.Offset
+	// ListKeepHeaders, unless it is nil, returns that list instead when the pass begins.
+	ListKeepHeaders func() []record.Offset
 	// Small segments are merged up to about SegmentBytes, if the result spans at
 	// most MergeMillis.
 	SegmentBytes, MergeMillis int64
@@ -162,6 +164,10 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 	// horizon is the time at which the tombstones that this pass finds first will expire. It is at least 1,
 	// because a segment stores 0 for none.
 	horizon := max(1, plan.Now+record.Timestamp(min(plan.DeleteRetentionMillis, maxHorizonMillis)))
+	keepHeaders := plan.KeepHeaders
+	if plan.ListKeepHeaders != nil {
+		keepHeaders = plan.ListKeepHeaders()
+	}
 	p.cleaner.Reset(cleaner.Options{
 		Dirty:         dirty,
 		Limit:         limit,
@@ -170,7 +176,7 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 		Horizon:       horizon,
 		MinHorizon:    min(plan.MinDeleteHorizon, horizon),
 		MinAgeMillis:  min(plan.MinTombstoneAgeMillis, maxHorizonMillis),
-		KeepHeaders:   plan.KeepHeaders,
+		KeepHeaders:   keepHeaders,
 		MaxBytes:      plan.MemoryBytes,
 		MaxBatchBytes: maxBatchBytes,
 	})

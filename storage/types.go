@@ -170,6 +170,16 @@ type BatchInfo struct {
 type Snapshot struct {
 	Log  LogID
 	Data []byte
+	// Encode, unless it is nil, returns the data instead. It lets the caller leave that work to the store's goroutine.
+	Encode func() []byte
+}
+
+// Bytes returns the snapshot's data.
+func (s Snapshot) Bytes() []byte {
+	if s.Encode != nil {
+		return s.Encode()
+	}
+	return s.Data
 }
 
 // TimestampOffset is the result of a lookup by timestamp.

@@ -153,7 +153,7 @@ func byACL(a, b *ACL) bool {
 		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission)) < 0
 }
 
-// changeACL applies an ACLChange record. It clones the tree, which earlier images share.
+// changeACL applies an ACLChange record. Apply has cloned the tree.
 func (m *Image) changeACL(r *ACLChange) error {
 	if m.FeatureLevel() < LevelOperations {
 		return fmt.Errorf("an ACL needs feature level %d", LevelOperations)
@@ -161,7 +161,6 @@ func (m *Image) changeACL(r *ACLChange) error {
 	if r.Name == "" || r.Principal == "" {
 		return fmt.Errorf("the resource name or the principal is empty")
 	}
-	m.acls.tree = cloneTree(m.acls.tree, byACL)
 	if _, ok := m.acls.tree.Delete(&r.ACL); ok {
 		m.removeFromHash(&ACLChange{ACL: r.ACL})
 	}

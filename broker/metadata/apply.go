@@ -22,6 +22,9 @@ import (
 func Apply(image Image, offset Offset, records []Record) (Image, Delta, error) {
 	next := image.clone()
 	next.offset = offset
+	if slices.ContainsFunc(records, func(r Record) bool { return r.kind() == kindACL }) {
+		next.acls.tree = cloneTree(next.acls.tree, byACL)
+	}
 	for i, r := range records {
 		if err := next.apply(r); err != nil {
 			return Image{}, Delta{}, fmt.Errorf("%w: record %d of %d (%v): %w", ErrInapplicable, i+1, len(records), r, err)

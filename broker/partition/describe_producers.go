@@ -10,11 +10,13 @@ package partition
 import (
 	"cmp"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -27,6 +29,7 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 	body := req.Body.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.SetVersion(body.Version)
+	listing := &producerListing{Catalog: t.catalog, caller: c, resp: resp, askedAt: at}
 	seen := map[*local.Partition]bool{}
 	for i := range body.Topics {
 		requested := &body.Topics[i]
@@ -42,32 +45,67 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 			}
 			if err == nil {
 				seen[p] = true
-				respPartition.ActiveProducers = activeProducers(p, at)
+				listing.pending = append(listing.pending, listedPartition{p.Producers.Clone(), i, len(respTopic.Partitions)})
 			}
 			respPartition.ErrorCode, respPartition.ErrorMessage = wire.Code(err), wire.Message(err)
 			respTopic.Partitions = append(respTopic.Partitions, respPartition)
 		}
 		resp.Topics = append(resp.Topics, respTopic)
 	}
-	sendReply(c, wire.Response{Body: resp}, out)
+	listing.proceed(at, out)
 }
 
-// activeProducers lists the partition's producers. The time of a producer's last write comes from the monotonic clock,
-// or from the snapshot (LastWrite) if it has not written since the restart.
-func activeProducers(p *local.Partition, at Moment) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
-	list := []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
-	for _, a := range p.Producers.Active() {
-		r := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
-		r.ProducerID = int64(a.ID)
-		r.ProducerEpoch = int32(a.Epoch)
-		r.LastSequence = int32(a.LastSequence)
-		r.LastTimestamp = int64(at.Wall) - at.Now.Sub(a.Seen).Milliseconds()
-		if wall, ok := p.Producers.LastWrite(a.ID); ok {
-			r.LastTimestamp = int64(wall)
+// producerListing fills in a response in slices, from the producer states at the time of its request.
+type producerListing struct {
+	*local.Catalog
+	caller  wire.Caller
+	resp    *kmsg.DescribeProducersResponse
+	askedAt Moment
+	pending []listedPartition
+}
+
+type listedPartition struct {
+	producers                  *producer.State
+	topicIndex, partitionIndex int // of its entry in the response
+}
+
+type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+
+func (l *producerListing) proceed(at Moment, out *Out) {
+	for ; len(l.pending) > 0; l.pending = l.pending[1:] {
+		p := l.pending[0]
+		list := &l.resp.Topics[p.topicIndex].Partitions[p.partitionIndex].ActiveProducers
+		next := record.ProducerID(math.MinInt64)
+		if n := len(*list); n > 0 {
+			next = record.ProducerID((*list)[n-1].ProducerID + 1)
+		} else {
+			*list = make([]activeProducer, 0, p.producers.Len())
 		}
-		status := p.Producers.Status(a.ID)
-		r.CoordinatorEpoch, r.CurrentTxnStartOffset = status.CoordinatorEpoch, int64(status.First)
-		list = append(list, r)
+		for a := range p.producers.ActiveFrom(next) {
+			*list = append(*list, describeProducer(p.producers, a, l.askedAt))
+			if !at.Budget.Spend(1) {
+				if len(*list) == p.producers.Len() {
+					l.pending = l.pending[1:]
+				}
+				l.Tasks.Continue(at, l.proceed)
+				return
+			}
+		}
 	}
-	return list
+	sendReply(l.caller, wire.Response{Body: l.resp}, out)
+}
+
+// describeProducer takes the time of the last write from the monotonic clock, or from the snapshot (LastWrite) if the
+// producer has not written since the restart.
+func describeProducer(producers *producer.State, a producer.Active, at Moment) activeProducer {
+	status := producers.Status(a.ID)
+	r := activeProducer{
+		ProducerID: int64(a.ID), ProducerEpoch: int32(a.Epoch), LastSequence: int32(a.LastSequence),
+		LastTimestamp:    int64(at.Wall) - at.Now.Sub(a.Seen).Milliseconds(),
+		CoordinatorEpoch: status.CoordinatorEpoch, CurrentTxnStartOffset: int64(status.First),
+	}
+	if wall, ok := producers.LastWrite(a.ID); ok {
+		r.LastTimestamp = int64(wall)
+	}
+	return r
 }

@@ -1,12 +1,14 @@
 package partition
 
 import (
+	"math"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // defaultExpiryInterval is the default interval of producer expiry.
@@ -20,7 +22,7 @@ type maintenance struct {
 	fileDeleteDelay                   time.Duration // the broker's default
 	retentionInterval, expiryInterval time.Duration
 	retentionAt, expireAt, flushAt    clock.Instant
-	retention                         local.Sweep
+	retention, expiry                 local.Sweep
 
 	unstable          map[*local.Partition]bool // partitions that may have an open transaction
 	oldestTransaction time.Duration             // the age of the oldest one, as last measured
@@ -78,7 +80,7 @@ func (m *maintenance) wake(at Moment, out *Out) {
 		}
 	}
 	if at.Now >= m.expireAt {
-		m.expireProducers(at)
+		m.expireProducers(at, out)
 	}
 	if at.Now >= m.retentionAt {
 		m.enforceRetention(at, out)
@@ -86,19 +88,30 @@ func (m *maintenance) wake(at Moment, out *Out) {
 }
 
 // expireProducers forgets the producers that have been idle for too long.
-func (m *maintenance) expireProducers(at Moment) {
+func (m *maintenance) expireProducers(at Moment, out *Out) {
 	m.expireAt = at.Now.Add(m.expiryInterval)
-	for _, p := range m.SortedPartitions() {
-		countBefore := p.Producers.Len()
-		p.Producers.Expire(at.Now - clock.Instant(m.producerExpiration))
-		if at.Cluster > 0 {
-			p.Producers.ExpireRestored(at.Cluster, m.producerExpiration)
+	if m.expiry.Running() {
+		return
+	}
+	var current *local.Partition
+	var next record.ProducerID // in current
+	m.expiry.Visit = func(p *local.Partition, at Moment, _ *Out) (finished bool) {
+		if p != current {
+			current, next = p, math.MinInt64
 		}
-		stamped := m.stampProducers(p, at)
-		if stamped || p.Producers.Len() < countBefore {
+		restoredBefore := record.Timestamp(math.MinInt64)
+		if at.Cluster > 0 {
+			restoredBefore = at.Cluster - record.Timestamp(m.producerExpiration.Milliseconds())
+		}
+		countBefore := p.Producers.Len()
+		next, finished = p.Producers.ExpireFrom(next, at.Now-clock.Instant(m.producerExpiration), restoredBefore, func() bool { return at.Budget.Spend(1) })
+		at.Budget.Spend(1)
+		if stamped := m.stampProducers(p, at); stamped || p.Producers.Len() < countBefore {
 			m.MarkChanged(p)
 		}
+		return finished
 	}
+	m.StartSweep(&m.expiry, at, out)
 }
 
 // StampProducers stores the wall time of each producer's last write, in the partitions that the first

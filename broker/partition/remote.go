@@ -114,7 +114,7 @@ func (t *Table) replicaLog(p *local.Partition) tier.LocalLog {
 		Dir:       int(p.Dir),
 		Start:     max(p.Replica.LogStart(), t.deletions.startJobs[p].to), // counts the deletions in flight
 		Aborted:   p.Producers.Aborted(),
-		Producers: p.Producers.SnapshotBelow,
+		Producers: p.Producers.Clone,
 	}
 }
 

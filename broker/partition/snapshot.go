@@ -24,7 +24,13 @@ const (
 // Snapshots returns a snapshot of every partition in the first data directory that changed since the last call. Each
 // describes its log after all appends submitted so far. A running node calls dirLogs.Snapshots instead, for each of
 // its directories.
-func (t *Table) Snapshots() []storage.Snapshot { return dirLogs{t.catalog.Dirs[0], t}.takeSnapshots() }
+func (t *Table) Snapshots() []storage.Snapshot {
+	snapshots := dirLogs{t.catalog.Dirs[0], t}.takeSnapshots()
+	for i, s := range snapshots {
+		snapshots[i] = storage.Snapshot{Log: s.Log, Data: s.Bytes()}
+	}
+	return snapshots
+}
 
 // Snapshots implements logdir.Logs.
 func (d dirLogs) Snapshots(at Moment) []storage.Snapshot {
@@ -32,7 +38,7 @@ func (d dirLogs) Snapshots(at Moment) []storage.Snapshot {
 	return d.takeSnapshots()
 }
 
-// takeSnapshots encodes the changed partitions, sorted by log, and empties d.Changed.
+// takeSnapshots captures the changed partitions, sorted by log, and empties d.Changed.
 func (d dirLogs) takeSnapshots() []storage.Snapshot {
 	var snapshots []storage.Snapshot
 	dirty := d.Changed
@@ -45,7 +51,7 @@ func (d dirLogs) takeSnapshots() []storage.Snapshot {
 			p.Dirty = true
 			d.Changed = append(d.Changed, p)
 		default:
-			snapshots = append(snapshots, storage.Snapshot{Log: p.LogID(), Data: snapshotOf(p)})
+			snapshots = append(snapshots, storage.Snapshot{Log: p.LogID(), Encode: snapshotOf(p)})
 		}
 	}
 	clear(dirty[len(d.Changed):])
@@ -76,15 +82,17 @@ func (t *Table) Touch(logs []storage.LogID) {
 	}
 }
 
-// snapshotOf encodes the partition's state at the log end.
-func snapshotOf(p *local.Partition) []byte {
-	return encodeSnapshot(p.Replica.HighWatermark(), p.Producers.Snapshot())
+// snapshotOf captures the partition's state at the log end. The job encodes it, since there may be millions of producers.
+func snapshotOf(p *local.Partition) (encode func() []byte) {
+	highWatermark, producers := p.Replica.HighWatermark(), p.Producers.Clone()
+	return func() []byte { return encodeSnapshot(highWatermark, producers.Snapshot()) }
 }
 
-// snapshotBelow encodes the snapshot to store when the log start offset advances to start: the producer state of
+// snapshotBelow is snapshotOf for the snapshot to store when the log start offset advances to start: the producer state of
 // the batches that are about to be deleted.
-func snapshotBelow(p *local.Partition, start record.Offset) []byte {
-	return encodeSnapshot(start, p.Producers.SnapshotBelow(start))
+func snapshotBelow(p *local.Partition, start record.Offset) (encode func() []byte) {
+	producers := p.Producers.Clone()
+	return func() []byte { return encodeSnapshot(start, producers.SnapshotBelow(start)) }
 }
 
 func encodeSnapshot(highWatermark record.Offset, producers []byte) []byte {

@@ -1,7 +1,8 @@
 package producer
 
 import (
-	"maps"
+	"iter"
+	"math"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -18,23 +19,29 @@ type Active struct {
 
 // Active lists the producers that are known, by id.
 func (s *State) Active() []Active {
-	list := make([]Active, 0, len(s.producers))
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		e := s.producers[id]
-		a := Active{ID: id, Epoch: e.epoch(), LastSequence: -1, Seen: e.lastActive}
-		if last := e.lastBatch(); last.epoch == a.Epoch {
-			a.LastSequence = last.lastSequence
+	return slices.AppendSeq(make([]Active, 0, s.Len()), s.ActiveFrom(math.MinInt64))
+}
+
+// ActiveFrom iterates over the producers from an id on, in order. Meanwhile s must not change.
+func (s *State) ActiveFrom(first record.ProducerID) iter.Seq[Active] {
+	return func(yield func(Active) bool) {
+		for id, e := range s.producers.from(first) {
+			a := Active{ID: id, Epoch: e.epoch(), LastSequence: -1, Seen: e.lastActive}
+			if last := e.lastBatch(); last.epoch == a.Epoch {
+				a.LastSequence = last.lastSequence
+			}
+			if !yield(a) {
+				return
+			}
 		}
-		list = append(list, a)
 	}
-	return list
 }
 
 // LastWrite returns when a producer last wrote, if that was before the restart and
 // the snapshot recorded it.
 func (s *State) LastWrite(id record.ProducerID) (record.Timestamp, bool) {
-	if e := s.producers[id]; e != nil && e.restored {
-		return e.lastWrite, true
+	if e := s.producers.get(id); e != nil && e.restoredWrite != 0 {
+		return e.restoredWrite, true
 	}
 	return 0, false
 }
@@ -43,7 +50,7 @@ func (s *State) LastWrite(id record.ProducerID) (record.Timestamp, bool) {
 // Compaction keeps their headers, so that a new replica arrives at the same state.
 func (s *State) BaseOffsets() []record.Offset {
 	var offsets []record.Offset
-	for _, e := range s.producers { //pawl:unordered sorted below
+	for _, e := range s.producers.all() {
 		for _, b := range e.batches {
 			offsets = append(offsets, b.baseOffset)
 		}

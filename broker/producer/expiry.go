@@ -2,6 +2,7 @@ package producer
 
 import (
 	"maps"
+	"math"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -12,43 +13,60 @@ import (
 // Expire forgets the producers that have not written since before, except those
 // with an open transaction.
 func (s *State) Expire(before clock.Instant) {
-	for id, e := range s.producers { //pawl:unordered each by itself
-		if e.lastActive < before {
-			s.expire(id, e)
+	s.ExpireFrom(math.MinInt64, before, math.MinInt64, func() bool { return true })
+}
+
+// ExpireFrom does a part of Expire, and also forgets the producers whose last write was before restoredBefore according
+// to their snapshot. It visits the producers from an id on, and calls more after each. It returns where to continue,
+// unless it is done.
+func (s *State) ExpireFrom(
+	first record.ProducerID, before clock.Instant, restoredBefore record.Timestamp, more func() bool,
+) (next record.ProducerID, done bool) {
+	var expired []slot
+	done = true
+	proceed := true
+	for id, e := range s.producers.from(first) {
+		if !proceed {
+			next, done = id, false
+			break
 		}
+		if e.lastActive < before || e.restoredWrite != 0 && e.restoredWrite < restoredBefore {
+			expired = append(expired, slot{id, e})
+		}
+		proceed = more()
 	}
-	maps.DeleteFunc(s.rejected, func(_ record.ProducerID, r rejectedBatch) bool { return r.rejectedAt < before })
+	for _, x := range expired {
+		s.expire(x.id, x.entry)
+	}
+	if done {
+		maps.DeleteFunc(s.rejected, func(_ record.ProducerID, r rejectedBatch) bool { return r.rejectedAt < before })
+	}
+	return next, done
 }
 
 // StampLastWrites stores the wall time of each producer's last write, so that snapshots carry it. now and wall are the
 // same moment on the monotonic and the wall clock. It reports whether any time was added.
 func (s *State) StampLastWrites(now clock.Instant, wall record.Timestamp) (changed bool) {
-	for _, e := range s.producers { //pawl:unordered each by itself
-		if e.lastWrite == 0 {
-			idleMillis := now.Sub(e.lastActive).Milliseconds()
-			e.lastWrite = wall - record.Timestamp(idleMillis)
-			changed = true
-		}
+	ps := s.producers
+	if ps.len() == 0 || !ps.unstamped {
+		return false
 	}
-	return changed
+	ps.stampedAt, ps.stampedWall, ps.unstamped = now, wall, false
+	return true
 }
 
 // ExpireRestored forgets the producers whose last write, according to the snapshot
 // that they were restored from, is more than idle before wall. Producers that
 // wrote since are left to Expire, which needs no wall clock.
 func (s *State) ExpireRestored(wall record.Timestamp, idle time.Duration) {
-	for id, e := range s.producers { //pawl:unordered each by itself
-		if e.restored && int64(wall-e.lastWrite) > idle.Milliseconds() {
-			s.expire(id, e)
-		}
-	}
+	s.ExpireFrom(math.MinInt64, math.MinInt64, wall-record.Timestamp(idle.Milliseconds()), func() bool { return true })
 }
 
 // expire forgets a producer, unless it has an open transaction.
 func (s *State) expire(id record.ProducerID, e *producerEntry) {
 	if s.openTransaction(id) == nil {
-		s.expiredBelow = max(s.expiredBelow, e.lastBatch().nextOffset, e.lastMarker().offset+1)
-		delete(s.producers, id)
+		s.expiredBelow = max(s.expiredBelow, e.end())
+		s.producers.remove(id)
 	}
 }
 
@@ -63,6 +81,6 @@ func (s *State) AddCopied(b Batch, expiredBelow record.Offset, now clock.Instant
 	s.Add(b, now)
 	if b.ID != record.NoProducer && b.Next <= expiredBelow {
 		assert.Reached("producer: follower copies a batch that is older than the expiry")
-		s.expire(b.ID, s.producers[b.ID])
+		s.expire(b.ID, s.producers.get(b.ID))
 	}
 }

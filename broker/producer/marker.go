@@ -44,7 +44,7 @@ type Status struct {
 
 // Status describes a producer.
 func (s *State) Status(id record.ProducerID) Status {
-	e := s.producers[id]
+	e := s.producers.get(id)
 	m := e.lastMarker()
 	status := Status{Epoch: e.epoch(), First: -1, LastMarker: m.offset, CoordinatorEpoch: m.coordinatorEpoch, Decision: m.decision}
 	if t := s.openTransaction(id); t != nil {

@@ -14,7 +14,6 @@
 package producer
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -85,8 +84,9 @@ type producerEntry struct {
 	lastActive clock.Instant // monotonic time of the last write, or of the restart if it has not written since
 	trimmed    bool          // the log may have older batches of this producer than those above
 
-	restored  bool             // lastWrite comes from a snapshot, and the producer has not written since
-	lastWrite record.Timestamp // wall time of the last write, which snapshots keep; 0 until StampLastWrites sets it
+	// restoredWrite is the wall time of the last write, if a snapshot had it and the producer has not written since.
+	restoredWrite record.Timestamp
+	generation    uint64 // see producerSet
 }
 
 // lastBatch returns the producer's last data batch. If it has none or e is nil, the epoch and sequences are -1.
@@ -99,6 +99,11 @@ func (e *producerEntry) lastBatch() batchMetadata {
 
 func (e *producerEntry) epoch() record.ProducerEpoch {
 	return max(e.lastBatch().epoch, e.lastMarker().epoch)
+}
+
+// end returns the offset after the producer's last batch or marker.
+func (e *producerEntry) end() record.Offset {
+	return max(e.lastBatch().nextOffset, e.lastMarker().offset+1)
 }
 
 // below returns the batches and markers that end at or below end.
@@ -117,7 +122,7 @@ func (e *producerEntry) below(end record.Offset) ([]batchMetadata, []marker) {
 // whose only batches were rejected are in rejected, so that they cannot skip the rejected ones. No producer
 // is in both.
 type State struct {
-	producers     map[record.ProducerID]*producerEntry
+	producers     *producerSet
 	rejected      map[record.ProducerID]rejectedBatch // not in snapshots, because no request outlives the process
 	txns          *transactions                       // nil until the first transactional batch
 	highWatermark record.Offset                       // the high watermark, as last passed to SetHighWatermark
@@ -125,26 +130,24 @@ type State struct {
 }
 
 // Len is how many producers are known.
-func (s *State) Len() int { return len(s.producers) }
+func (s *State) Len() int { return s.producers.len() }
 
 // Add records a batch that is being appended. Truncate can undo it as long as it is not committed.
 func (s *State) Add(b Batch, now clock.Instant) {
 	if b.ID == record.NoProducer {
 		return
 	}
-	e := s.producers[b.ID]
-	if e == nil {
-		if s.producers == nil {
-			s.producers = make(map[record.ProducerID]*producerEntry)
-		}
-		e = &producerEntry{}
-		s.producers[b.ID] = e
+	if s.producers == nil {
+		s.producers = newProducerSet()
+	}
+	e := s.producers.edit(b.ID)
+	if len(e.batches)+len(e.markers) == 0 {
 		delete(s.rejected, b.ID)
 	}
 	assert.That(e.lastBatch().nextOffset <= b.Base, "producer: batches added out of offset order")
 	e.lastActive = now
-	e.lastWrite = 0
-	e.restored = false
+	e.restoredWrite = 0
+	s.producers.unstamped = true
 	if b.IsMarker {
 		e.markers = append(e.markers, marker{
 			offset: b.Base, decision: b.Marker.Decision, coordinatorEpoch: b.Marker.CoordinatorEpoch, epoch: b.Epoch,
@@ -183,8 +186,8 @@ func (s *State) SetHighWatermark(end record.Offset) {
 // Trim trims all producers. Add trims only the producer that writes, so an idle one keeps batches that have
 // been committed since its last write.
 func (s *State) Trim() {
-	for _, e := range s.producers { //pawl:unordered each by itself
-		e.trim(s.highWatermark)
+	for _, id := range s.producers.matching(func(e *producerEntry) bool { return len(e.batches) > MaxCachedBatches || len(e.markers) > 1 }) {
+		s.producers.edit(id).trim(s.highWatermark)
 	}
 }
 
@@ -209,7 +212,7 @@ func (e *producerEntry) trim(highWatermark record.Offset) {
 // that state needs batches that were already trimmed. The caller must then rebuild the state from the log
 // instead of calling Truncate.
 func (s *State) CanTruncate(end record.Offset) bool {
-	for _, e := range s.producers { //pawl:unordered all are looked at
+	for _, e := range s.producers.all() {
 		kept, _ := e.below(end)
 		losesBatches := len(kept) < len(e.batches)
 		// The producer would be left with too few batches, although the log may have older ones.
@@ -226,10 +229,11 @@ func (s *State) CanTruncate(end record.Offset) bool {
 func (s *State) Truncate(end record.Offset) {
 	s.highWatermark = min(s.highWatermark, end)
 	s.expiredBelow = min(s.expiredBelow, end)
-	for id, e := range s.producers { //pawl:unordered each by itself
+	for _, id := range s.producers.matching(func(e *producerEntry) bool { return e.end() > end }) {
+		e := s.producers.edit(id)
 		e.batches, e.markers = e.below(end)
 		if len(e.batches)+len(e.markers) == 0 {
-			delete(s.producers, id)
+			s.producers.remove(id)
 		}
 	}
 	if s.txns != nil {
@@ -250,8 +254,8 @@ func (s *State) Hash(end record.Offset) uint64 {
 			h ^= h >> 29
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		batches, markers := s.producers[id].below(end)
+	for id, e := range s.producers.all() {
+		batches, markers := e.below(end)
 		if len(batches)+len(markers) > 0 {
 			mix(int64(id))
 		}

@@ -47,7 +47,7 @@ func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, 
 	if b.ID == record.NoProducer {
 		return -1, -1, nil
 	}
-	e := s.producers[b.ID]
+	e := s.producers.get(b.ID)
 	if e == nil {
 		if mustStartAtZero && b.First != 0 {
 			return 0, 0, fmt.Errorf("%w: producer %d starts an empty partition at sequence %d", ErrOutOfOrder, b.ID, b.First)
@@ -92,7 +92,7 @@ func (s *State) Check(b Batch, mustStartAtZero bool) (base, next record.Offset, 
 // AppendTime returns the log append time of the batch that Check has found a duplicate
 // of. It is NoTimestamp if the batch has none or was restored from a snapshot.
 func (s *State) AppendTime(id record.ProducerID, base record.Offset) record.Timestamp {
-	for _, cached := range s.producers[id].batches {
+	for _, cached := range s.producers.get(id).batches {
 		if cached.baseOffset == base && cached.appendTime != 0 {
 			return cached.appendTime
 		}
@@ -103,7 +103,7 @@ func (s *State) AppendTime(id record.ProducerID, base record.Offset) record.Time
 // RecordRejection records that an unknown producer's batch was rejected, so that Check also rejects the batches
 // pipelined behind it. A known producer needs no record, because those batches would be out of sequence.
 func (s *State) RecordRejection(b Batch, now clock.Instant) {
-	if b.ID == record.NoProducer || s.producers[b.ID] != nil {
+	if b.ID == record.NoProducer || s.producers.get(b.ID) != nil {
 		return
 	}
 	if old, ok := s.rejected[b.ID]; ok {
@@ -128,7 +128,7 @@ func (s *State) setRejected(id record.ProducerID, r rejectedBatch) {
 // Rollback undoes the batches past end after the disk has rejected them. A producer that is left without
 // batches is recorded as rejected, so that it must retry its first one.
 func (s *State) Rollback(end record.Offset) {
-	for id, e := range s.producers { //pawl:unordered each by itself
+	for id, e := range s.producers.all() {
 		if batches, markers := e.below(end); len(batches)+len(markers) == 0 && len(e.batches) > 0 {
 			s.setRejected(id, rejectedBatch{e.batches[0].epoch, e.batches[0].firstSequence, e.lastActive, AnyConnection})
 		}

@@ -3,9 +3,7 @@ package producer
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
@@ -40,8 +38,8 @@ func (s *State) snapshotVersion() byte {
 	if s.txns != nil {
 		return transactionalVersion
 	}
-	for _, e := range s.producers { //pawl:unordered whether there is one
-		if e.lastWrite != 0 {
+	for _, e := range s.producers.all() {
+		if s.producers.lastWrite(e) != 0 {
 			return lastWriteVersion
 		}
 	}
@@ -52,17 +50,18 @@ func (s *State) snapshotVersion() byte {
 // bytes. It leaves out the batches and markers from end on.
 func (s *State) encode(end record.Offset, aborted storage.AbortIndex) []byte {
 	version := s.snapshotVersion()
-	out := []byte{version}
+	const typicalEntryBytes = 8 + 8 + 4 + 26 // with one batch
+	out := append(make([]byte, 0, 1+s.Len()*typicalEntryBytes), version)
 	if version >= transactionalVersion {
 		out = appendTransactions(out, aborted, s.txns.below(end))
 	}
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		batches, markers := s.producers[id].below(end)
+	for id, e := range s.producers.all() {
+		batches, markers := e.below(end)
 		if len(batches)+len(markers) == 0 {
 			continue
 		}
 		if version >= lastWriteVersion {
-			out = kbin.AppendInt64(out, int64(s.producers[id].lastWrite))
+			out = kbin.AppendInt64(out, int64(s.producers.lastWrite(e)))
 		}
 		out = kbin.AppendInt64(out, int64(id))
 		out = appendList(out, batches, appendBatch)
@@ -136,21 +135,20 @@ func Restore(snapshot []byte, now clock.Instant) (State, error) {
 	if version < baseVersion || version > transactionalVersion {
 		return State{}, fmt.Errorf("%w: version %d", ErrSnapshot, version)
 	}
-	s := State{producers: make(map[record.ProducerID]*producerEntry)}
+	s := State{producers: newProducerSet()}
 	if version >= transactionalVersion {
 		s.txns = readTransactions(r, now)
 	}
 	for len(r.Src) > 0 {
 		id, e := readProducer(r, version, now)
-		if len(e.batches)+len(e.markers) == 0 || s.producers[id] != nil {
+		if len(e.batches)+len(e.markers) == 0 || s.producers.get(id) != nil {
 			return State{}, fmt.Errorf("%w: producer %d is empty or repeated", ErrSnapshot, id)
 		}
 		// trimmed means that the log may have older batches of this producer. A snapshot does not record that, so
 		// assume it if the producer has at least MaxCachedBatches.
 		e.trimmed = len(e.batches) >= MaxCachedBatches
-		// restored means that lastWrite comes from a snapshot. A lastWrite of 0 is unknown.
-		e.restored = e.lastWrite != 0
-		s.producers[id] = e
+		s.producers.unstamped = s.producers.unstamped || e.restoredWrite == 0
+		s.producers.tree.ReplaceOrInsert(slot{id, e})
 	}
 	if !r.Ok() {
 		return State{}, fmt.Errorf("%w: truncated at %d bytes", ErrSnapshot, len(snapshot))
@@ -182,7 +180,7 @@ func readTransactions(r *kbin.Reader, now clock.Instant) *transactions {
 func readProducer(r *kbin.Reader, version byte, now clock.Instant) (record.ProducerID, *producerEntry) {
 	e := &producerEntry{lastActive: now}
 	if version >= lastWriteVersion {
-		e.lastWrite = record.Timestamp(r.Int64())
+		e.restoredWrite = record.Timestamp(r.Int64())
 	}
 	id := record.ProducerID(r.Int64())
 	e.batches = readList(r, func() batchMetadata {

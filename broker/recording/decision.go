@@ -58,7 +58,7 @@ func (c *coder) job(j job.Job) {
 		c.boolean(&j.Early)
 		return
 	case job.RaiseStart:
-		c.bytes(&j.Deleted) // the partition snapshot at the new log start offset
+		c.snapshot(&storage.Snapshot{Log: j.Log, Data: j.Deleted, Encode: j.EncodeDeleted})
 	case job.Reset:
 		c.text(&j.Snapshot)
 	case job.SaveQuorum:
@@ -79,7 +79,7 @@ func (c *coder) job(j job.Job) {
 
 func (c *coder) snapshot(s *storage.Snapshot) {
 	c.logID(&s.Log)
-	c.bytes(&s.Data)
+	c.bytes(new(s.Bytes()))
 }
 
 // Release implements broker.Releaser. It affects only the host, so it is not recorded.

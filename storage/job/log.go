@@ -95,6 +95,8 @@ type RaiseStart struct {
 	Log     storage.LogID
 	Start   record.Offset
 	Deleted []byte
+	// EncodeDeleted, unless it is nil, returns that snapshot instead when the job runs.
+	EncodeDeleted func() []byte
 }
 
 func (RaiseStart) Lane() Lane       { return Logs }

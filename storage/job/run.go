@@ -171,6 +171,10 @@ func commitEdits(store *storage.Store, jobs []Job) []Result {
 		}
 		// Only a RaiseStart has a journal record of significant size.
 		if raise, ok := j.(RaiseStart); ok {
+			if raise.EncodeDeleted != nil {
+				raise.Deleted = raise.EncodeDeleted()
+			}
+			e = raise
 			bytes += len(raise.Deleted)
 		}
 		seen[e.spec().log] = true

@@ -28,6 +28,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
@@ -48,8 +49,8 @@ type LocalLog struct {
 	// Replicas has all replicas, including the leader.
 	Replicas []Replica
 	Aborted  storage.AbortIndex
-	// Producers encodes the producer state of the records below an offset.
-	Producers func(end record.Offset) []byte
+	// Producers returns a copy of the producer state, which a task may read.
+	Producers func() *producer.State
 	// Settled says that the high watermark covers the earlier leader epochs.
 	Settled bool
 	// SpaceLow says that some replica is short of disk space.

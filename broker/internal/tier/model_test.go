@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/disk/cleanup"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
@@ -106,7 +107,7 @@ func (h *harness) localLog(_ storage.LogID, epoch record.LeaderEpoch, _ clock.In
 	t, _ := h.image.TopicByID(testLog.Topic)
 	return LocalLog{
 		Log:  cleanup.Log{Config: new(t.Config(h.broker)), Segments: h.view.Segments(), HighWatermark: h.view.End(), LastStable: h.view.End()},
-		View: h.view, Start: h.view.Start(), Producers: func(record.Offset) []byte { return nil },
+		View: h.view, Start: h.view.Start(), Producers: new(producer.State).Clone,
 		Settled: true, MetadataRecent: true, SpaceLow: h.spaceLow, FollowerStart: h.followerStart,
 	}, epoch == h.partition().LeaderEpoch
 }

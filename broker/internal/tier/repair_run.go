@@ -38,7 +38,7 @@ func (m *Manager) newRepairPlan(log *metadata.RemoteLog, epoch record.LeaderEpoc
 	return repairPlan{log: log, upload: uploadTask{
 		partition: remotelog.Partition(logID(log)), id: remotelog.ID{Generation: log.Generation, Epoch: epoch, Nonce: m.rand.Uint64() | 1},
 		view: local.View, from: local.Start, limit: limit, maxBytes: m.settings.objectBytes, chunkBytes: m.settings.chunkBytes,
-		aborted: local.Aborted, producers: local.Producers(limit),
+		aborted: local.Aborted, producers: local.Producers(),
 	}}
 }
 

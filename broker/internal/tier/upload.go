@@ -157,7 +157,7 @@ func (u *uploader) start(l *leader, local LocalLog, next upload) {
 	task := &uploadTask{
 		leader: l, partition: l.partition(), id: id, view: local.View, from: next.from, limit: next.limit,
 		maxBytes: min(m.settings.objectBytes, next.segment.Bytes), chunkBytes: m.settings.chunkBytes,
-		aborted: local.Aborted, producers: local.Producers(next.limit), appendTime: next.segment.Newest,
+		aborted: local.Aborted, producers: local.Producers(), appendTime: next.segment.Newest,
 		dir: local.Dir, urgent: urgent,
 	}
 	u.limit.charge(task.maxBytes, m.at.Now)

@@ -28,7 +28,7 @@ type uploadTask struct {
 	from, limit          record.Offset // limit is at most the last stable offset
 	maxBytes, chunkBytes int64
 	aborted              storage.AbortIndex
-	producers            []byte // the producer state at limit
+	producers            *producer.State // covers at least the records below limit
 	appendTime           record.Timestamp
 
 	dir    int
@@ -55,7 +55,10 @@ func (t *uploadTask) processed(bytes int64) {
 }
 
 func (*uploadTask) Class() objstore.Class { return objstore.Upload }
-func (t *uploadTask) MemoryBytes() int64  { return t.maxBytes + int64(len(t.producers)) }
+func (t *uploadTask) MemoryBytes() int64 {
+	const bytesPerProducer = 150 // with five batches
+	return t.maxBytes + int64(t.producers.Len())*bytesPerProducer
+}
 
 func (t *uploadTask) String() string {
 	return fmt.Sprintf("upload log=%s offsets=[%d,%d) max=%d nonce=%x", storage.LogID(t.partition), t.from, t.limit, t.maxBytes, t.id.Nonce)
@@ -107,9 +110,8 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 	for _, a := range aborted {
 		d.Aborted = append(d.Aborted, remotelog.AbortedTxn(a))
 	}
-	producers, err := producer.Restore(t.producers, 0)
-	d.Producers = producers.SnapshotBelow(next)
-	return d, err
+	d.Producers = t.producers.SnapshotBelow(next)
+	return d, nil
 }
 
 // readBatches copies and verifies the batches of a region that starts with t.from.

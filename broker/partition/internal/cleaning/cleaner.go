@@ -317,7 +317,7 @@ func (c *Cleaner) startPass(p *local.Partition, limit record.Offset, at local.Mo
 		View: p.View, Limit: limit, Aborted: p.Producers.Aborted(), PurgeLimit: c.purgeLimit(p), Now: at.Cluster,
 		DeleteRetentionMillis: tombstoneMillis(cfg.DeleteRetentionMillis, at),
 		MinDeleteHorizon:      c.steps.minDeleteHorizon(cfg.DeleteRetentionMillis),
-		KeepHeaders:           p.Producers.BaseOffsets(),
+		ListKeepHeaders:       p.Producers.Clone().BaseOffsets,
 		SegmentBytes:          cfg.SegmentBytes, MergeMillis: math.MaxInt64,
 		MemoryBytes: c.memoryBytes, BufferBytes: c.bufferBytes,
 	}
