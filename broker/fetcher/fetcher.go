@@ -200,6 +200,10 @@ func (f *Fetcher) Follow(follow Follow, now clock.Instant) {
 			ps.needsResend = true
 		}
 	}
+	// Listing the partition would discard its records in flight. Progress reports carry the log start offset too.
+	if len(ps.leader.stream.calls) > 0 {
+		ps.sentPosition.logStart = position.logStart
+	}
 	ps.wantedPosition = position
 	ps.paused, ps.backlogged = follow.Paused, follow.Backlogged
 	if follow.HasConsumers {

@@ -83,10 +83,11 @@ func (dm *deletionManager) jobDone(res job.Result, at Moment, out *Out) {
 			dm.table.follower.endBackoff(p, at)
 		}
 		advanced := p.Replica.LogStartAdvanced(res.View.Start(), epochsOf(res.View))
-		if advanced { // tell the delayed fetches and, on a follower, the fetcher
+		if advanced { // tell the delayed fetches and, on a follower, the fetcher and the leader
 			assert.Reached("partition: records deleted")
 			dm.table.fetches.notifyAll(p, at, out)
 			dm.table.follower.updatePosition(p, at, out)
+			dm.table.follower.reportProgress(p, at, out)
 		}
 	}
 	if errors.Is(res.Err, storage.ErrNoSpace) && p.Replica.Following() {

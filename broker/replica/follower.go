@@ -19,9 +19,9 @@ type followerState struct {
 	matched bool
 	// leaderHW is the greatest high watermark received from the leader, or -1.
 	leaderHW record.Offset
-	// firstLeaderHW is the first high watermark received in this epoch. The follower had sent no report by
-	// then, so only a higher value can show that the leader has received one.
-	firstLeaderHW record.Offset
+	// unprovenHW is the highest high watermark that the leader can have without a report of the present log start offset:
+	// the first one received in this epoch, or the synced offset when the log start offset last advanced.
+	unprovenHW record.Offset
 	// reportedOffset is the synced offset in the last progress report, or nothingReported.
 	reportedOffset record.Offset
 	// sendCount is how many times that offset has been sent.
@@ -105,7 +105,7 @@ func (r *Replica) MarkMatched(highWatermark record.Offset, out *Out) {
 	f := r.followerState
 	f.matched = true
 	if f.leaderHW < 0 {
-		f.firstLeaderHW = highWatermark
+		f.unprovenHW = max(f.unprovenHW, highWatermark)
 	}
 	f.leaderHW = max(f.leaderHW, highWatermark)
 	r.advanceHighWatermark(out)
@@ -122,9 +122,9 @@ func (r *Replica) Pause(until clock.Instant) {
 // Progress returns the synced offset that a follower should report to its leader now, and records it as sent.
 // It returns false if no report is due.
 //
-// A new synced offset is reported at once. Reports can be lost, so each is repeated until there is proof that
+// A new synced offset or log start offset is reported at once. Reports can be lost, so each is repeated until there is proof that
 // the leader has received one: the follower is in the ISR, and the leader's high watermark covers the synced
-// offset and has risen in this epoch.
+// offset and has risen above unprovenHW.
 //
 // On an idle partition the high watermark never rises, so that proof never comes, and under quorum commit a rise
 // proves nothing. There the follower repeats its report at growing intervals, and stops when the interval reaches
@@ -148,7 +148,7 @@ func (r *Replica) Progress(n *Node, now clock.Instant) (durable record.Offset, o
 	}
 
 	if !isNewOffset {
-		leaderHasReport := f.leaderHW > f.firstLeaderHW && !f.mayTrail
+		leaderHasReport := f.leaderHW > f.unprovenHW && !f.mayTrail
 		if allCommitted && (leaderHasReport || wait >= n.MaxLag) {
 			f.resendAt = clock.Never
 			return 0, false

@@ -18,6 +18,10 @@ func (r *Replica) LogStartAdvanced(start record.Offset, epochs []EpochStart) boo
 	}
 	assert.That(start <= r.highWatermark, "replica: deletion of uncommitted records")
 	r.logStart = start
+	if f := r.followerState; f != nil {
+		r.ResendProgress()
+		f.unprovenHW = max(f.unprovenHW, r.synced)
+	}
 	// Keep the epochs of in-flight appends, which are not on disk yet. One of them may
 	// begin exactly at start.
 	for _, e := range r.epochs {

@@ -18,7 +18,7 @@ import (
 // differ only in such fields count as equal, which halves their number.
 func isPacing(owner reflect.Type, field string) bool {
 	switch owner.String() + "." + field {
-	case "replica.followerState.firstLeaderHW", "replica.followerState.sendCount", "replica.followerState.resendAt",
+	case "replica.followerState.unprovenHW", "replica.followerState.sendCount", "replica.followerState.resendAt",
 		"replica.followerProgress.reportAt", "replica.followerProgress.syncedAtReport",
 		"replica.followerProgress.goal", "replica.followerProgress.goalAt":
 		return true
