@@ -152,9 +152,6 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
-		if h.queueBehindStream(c, req, body, at) {
-			return
-		}
 	}
 	if f.peer != wire.NoPeer && body.SessionEpoch >= 0 { // a fetch without a session only interrupts another
 		h.table.followerConns.fetched(f.peer, c.Conn)
@@ -242,7 +239,10 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 	}
 	availableBytes, readJobs, respondNow, blocked := h.collect(f, timedOut, at, out)
 	hasResponse := respondNow || readJobs > 0 || availableBytes >= f.minBytes
-	hasResponse = hasResponse || f.stream != nil && f.stream.sendAt <= at.Now
+	if f.stream != nil && f.stream.sendAt <= at.Now {
+		f.stream.sendAt = clock.Never
+		hasResponse = hasResponse || len(f.partitions) > 0
+	}
 	if !hasResponse && !timedOut && f.session.Size() > 0 {
 		h.delay(f)
 		return
@@ -313,6 +313,9 @@ func (h *fetchHandler) collect(
 	f.partitions = slices.Delete(f.partitions, 0, len(f.partitions))
 	for e := range f.session.Ready() {
 		result := h.table.reader.read(e, &f.fetchParams, bytesLeft, at, out)
+		if result.exceedsRoom && !hasRecords {
+			break // the entry keeps its turn until the window has moved on
+		}
 		e.Found = result.availableBytes() // the entry's share of f.availableBytes
 		availableBytes += e.Found
 		switch {

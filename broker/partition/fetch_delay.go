@@ -102,6 +102,7 @@ func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment,
 		}
 		// The entry stays ready while it is blocked or loading, and in a full fetch.
 		hasResponse := result.respondNow || result.needsReadJob || f.availableBytes >= f.minBytes
+		hasResponse = hasResponse || e.Found >= f.minBytes // the sum omits the entries behind one that waits for room
 		if hasResponse && f.stream != nil {
 			f.stream.sendBy(at.Now)
 		} else if hasResponse {
@@ -114,9 +115,9 @@ func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment,
 	h.woken = woken[:0]
 }
 
-// completeNow ends the delay of a fetch, which may be nil. A stream that is reading ends with that response.
+// completeNow ends the delay of a fetch, which may be nil.
 func (h *fetchHandler) completeNow(f *pendingFetch, at Moment, out *Out) {
-	if f != nil && (f.state == fetchWaiting || f.stream != nil) {
+	if f != nil && f.state == fetchWaiting {
 		f.deadline = at.Now
 		h.tryComplete(f, at, out)
 	}
@@ -176,7 +177,6 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 			h.dropSession(s)
 		}
 		sendReply(f.caller, wire.Response{}, out)
-		f.rejectSuccessors(out)
 	}
 }
 

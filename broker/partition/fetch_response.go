@@ -38,7 +38,6 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 	if s.ID() == 0 {
 		h.dropSession(s)
 	}
-	h.handleSuccessors(f, at, out)
 }
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
@@ -57,7 +56,6 @@ func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
 	}
 	h.finish(f)
 	sendReply(f.caller, wire.Response{Body: &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(err)}}, out)
-	f.rejectSuccessors(out)
 }
 
 func (h *fetchHandler) finish(f *pendingFetch) {
@@ -121,7 +119,7 @@ func (b *responseBuilder) add(result *responsePartition) {
 	}
 	if hasRecords {
 		part.Records, part.Compaction, part.ExpiredBelow = result.region, result.compaction, result.expiredBelow
-		if b.fetch.stream != nil && !result.needsReadJob {
+		if b.fetch.stream != nil {
 			part.Records = b.table.writer.fromMemory(part.Records)
 		}
 		b.bytesLeft -= result.region.Len

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -30,14 +29,8 @@ type fetchStream struct {
 	// sendAt is when the next response is due, or clock.Never. Even new records wait for the node's next Wake, which
 	// follows the events that have already arrived, so that the appends of one commit group share a response.
 	sendAt clock.Instant
-	// successors are the session's later requests, which wait for the read jobs of this one.
-	successors []queuedFetch
-}
-
-type queuedFetch struct {
-	caller wire.Caller
-	req    *wire.Request
-	since  clock.Instant
+	// responseBytes is the request's limit on each response.
+	responseBytes int64
 }
 
 func (s *fetchStream) sendBy(at clock.Instant) { s.sendAt = min(s.sendAt, at) }
@@ -51,7 +44,7 @@ func (h *fetchHandler) openStream(f *pendingFetch, body *kmsg.FetchRequest) bool
 	if !ok {
 		return true
 	}
-	f.stream = &fetchStream{StreamGrant: grant, sendAt: clock.Never}
+	f.stream = &fetchStream{StreamGrant: grant, sendAt: clock.Never, responseBytes: f.maxBytes}
 	f.minBytes = max(f.minBytes, 1)
 	h.streams = append(h.streams, f)
 	h.delay(f) // sets its deadline
@@ -72,18 +65,24 @@ func (f *pendingFetch) streamContinues(now clock.Instant) bool {
 
 // continueStream looks for the next response after a partial one.
 func (h *fetchHandler) continueStream(f *pendingFetch, at Moment, out *Out) {
-	f.state, f.usedReadJobs, f.stream.sendAt = fetchWaiting, false, clock.Never
+	f.stream.sendAt = clock.Never
 	h.tryComplete(f, at, out)
 }
 
 // advanceOrHold decides how a partition goes on after a stream's response, and reports whether it is held.
 func (h *fetchHandler) advanceOrHold(f *pendingFetch, result *responsePartition, sent *wire.FetchPartition) bool {
 	f.session.StreamedBytes += sent.Records.Len
+	if sent.Records.Len > 0 {
+		result.entry.CountTurn(sent.Records.Len)
+	}
+	if sent.Records.Len > 0 || sent.ErrorCode != wire.CodeNone {
+		releaseStreamRead(result.partition, f.peer)
+	}
 	switch {
 	case sent.ErrorCode != wire.CodeNone || sent.More != nil:
 	case sent.Records.Len == 0:
 		return false
-	case h.mayStream(result, f.peer):
+	case h.mayStream(f, result):
 		assert.Reached("partition: records streamed")
 		next := sent.Records.Next
 		result.entry.Advance(next, result.partition.Replica.EpochOf(next-1))
@@ -96,8 +95,8 @@ func (h *fetchHandler) advanceOrHold(f *pendingFetch, result *responsePartition,
 }
 
 // mayStream reports whether the records after those of result may follow without a request.
-func (h *fetchHandler) mayStream(result *responsePartition, follower metadata.NodeID) bool {
-	p, e, next := result.partition, result.entry, result.region.Next
+func (h *fetchHandler) mayStream(f *pendingFetch, result *responsePartition) bool {
+	follower, p, e, next := f.peer, result.partition, result.entry, result.region.Next
 	deletedMeanwhile := p.Replica.EpochOf(next-1) == record.NoEpoch
 	if deletedMeanwhile || !p.Replica.MayStream(follower) {
 		return false
@@ -112,58 +111,17 @@ func (h *fetchHandler) mayStream(result *responsePartition, follower metadata.No
 		return false
 	}
 	// A backlog would fill the window, ahead of the records that commits wait for. So it is streamed only if the log
-	// grows at least half as fast as single responses copy it.
+	// grows at least half as fast as single responses copy it, or if the window is too small for full responses.
+	isNarrow := f.stream.readBytes() < int64(e.MaxBytes)
 	isFull := 2*result.region.Len >= int64(e.MaxBytes) // unlike one at the end of a segment
 	gainsSlowly := isFull && e.HeldAtEnd > 0 && 2*(result.limit-e.HeldAtEnd) >= next-e.Offset
-	return e.Advanced() || gainsSlowly
-}
-
-// queueBehindStream reports whether a follower's request must wait for the read jobs of its session's stream.
-func (h *fetchHandler) queueBehindStream(c wire.Caller, req *wire.Request, body *kmsg.FetchRequest, at Moment) bool {
-	previous := h.byPeer[req.Peer]
-	if previous == nil || previous.stream == nil || body.SessionEpoch <= 0 || body.SessionID != previous.session.ID() {
-		return false
-	}
-	assert.Reached("partition: a fetch waits for the reads of a stream")
-	previous.stream.successors = append(previous.stream.successors, queuedFetch{c, req, at.Now})
-	return true
-}
-
-// handleSuccessors handles the requests that have waited for a stream. All but the last only update the session.
-func (h *fetchHandler) handleSuccessors(f *pendingFetch, at Moment, out *Out) {
-	successors := f.successors()
-	for i, next := range successors {
-		next.req.Throttled = i < len(successors)-1 || h.Events.Draining
-		// The time in the queue counts towards the max wait.
-		body := *next.req.Body.(*kmsg.FetchRequest)
-		waitedMillis := (at.Now.Sub(next.since) + time.Millisecond - 1).Milliseconds()
-		body.MaxWaitMillis = int32(max(int64(body.MaxWaitMillis)-waitedMillis, 0))
-		next.req.Body = &body
-		h.handle(next.caller, next.req, at, out)
-	}
-}
-
-// rejectSuccessors fails the requests that have waited for a stream that has failed.
-func (f *pendingFetch) rejectSuccessors(out *Out) {
-	for _, next := range f.successors() {
-		resp := &wire.FetchResponse{Version: f.version, ErrorCode: wire.Code(wire.ErrInvalidSessionEpoch)}
-		sendReply(next.caller, wire.Response{Body: resp}, out)
-	}
-}
-
-func (f *pendingFetch) successors() []queuedFetch {
-	if f.stream == nil {
-		return nil
-	}
-	return f.stream.successors
+	return e.Advanced() || gainsSlowly || isNarrow
 }
 
 func (h *fetchHandler) nextStreamResponse() clock.Instant {
 	next := clock.Never
 	for _, f := range h.streams {
-		if f.state == fetchWaiting {
-			next = min(next, f.stream.sendAt)
-		}
+		next = min(next, f.stream.sendAt)
 	}
 	return next
 }

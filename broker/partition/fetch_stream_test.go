@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/fetcher"
@@ -265,31 +264,5 @@ func TestSlowDiskOfAFollowerStopsNoOther(t *testing.T) {
 	l.write(30)
 	if !l.catchUp() {
 		t.Error("the partition waits for another directory")
-	}
-}
-
-func TestTimeBehindAStreamCountsTowardsTheMaxWait(t *testing.T) {
-	l := newStreamLink(t, "1,2")
-	for i := 0; i < 20 && len(l.requests) == 0; i++ {
-		l.write(1)
-		l.deliverResponses(len(l.responses))
-		l.do("run node=2", "progress node=2")
-	}
-	l.write(70) // the stream now waits for a read job
-	l.deliverRequests(1)
-	pending := l.leader.table.fetches.byPeer
-	first := pending[2]
-	if first == nil || len(first.successors()) != 1 {
-		t.Fatal("no request waits behind the stream")
-	}
-	maxWaitMillis := first.successors()[0].req.Body.(*kmsg.FetchRequest).MaxWaitMillis
-	due := l.at.Now.Add(time.Duration(maxWaitMillis) * time.Millisecond)
-	l.pass(100 * time.Millisecond)
-	l.do("run")
-	if pending[2] == nil || pending[2] == first {
-		t.Fatal("the next request is not pending")
-	}
-	if got := pending[2].deadline; got != due {
-		t.Errorf("it waits until %v, want %v", got, due)
 	}
 }

@@ -33,6 +33,7 @@ type readResult struct {
 	needsLease   bool         // it is blocked until the broker's leadership is confirmed
 	respondNow   bool         // the response must not be delayed
 	needsReadJob bool         // the records must be read by a job
+	exceedsRoom  bool         // region is a stream's completed read, whose batches exceed the room in the response
 	awaitsRemote bool         // the records are being loaded from the object store, so the entry must stay ready
 	remote       *tier.Source // holds the records if they come from the object store
 
@@ -171,6 +172,9 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 		pr.readRemote(p, e, params, limitBytes, &res, at)
 	} else {
 		pr.readLocal(p, e, params, limitBytes, &res)
+	}
+	if res.needsReadJob && params.stream != nil {
+		pr.readForStream(p, e, params, maxBytes, &res, out)
 	}
 	return res
 }

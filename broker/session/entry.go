@@ -70,6 +70,8 @@ type Entry struct {
 	ready     bool  // the entry is in the session's ready list
 	held      bool  // it stays idle until a request lists it
 	advanced  bool  // Advance has set its position, rather than a request
+	busy      bool  // its last turn in a stream was large; see turns.go
+	promoted  bool  // it has moved to the front of the ready list since that turn
 }
 
 // Topic returns the partition's topic.
@@ -175,6 +177,7 @@ func (w *Watch) Notify(followersOnly bool, woken []*Entry) []*Entry {
 			continue
 		}
 		s.markReady(e)
+		s.promoteIfQuiet(e)
 		if s.delayed {
 			woken = append(woken, e)
 		}

@@ -44,6 +44,8 @@ type Session struct {
 	Owner wire.Principal
 	// StreamedBytes is the size of the records that have been streamed to a follower. The caller counts it.
 	StreamedBytes int64
+	// promotedBytes is how much more the promoted entries have streamed than the others; see turns.go.
+	promotedBytes int64
 
 	id           int32
 	epoch        int32           // expected in the next request

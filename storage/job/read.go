@@ -31,6 +31,9 @@ func (j Read) spec() spec { return spec{ticket: j.Ticket, sets: jobfield.Region}
 func (j Read) run(_ *Holder, r *Result) {
 	if !j.Consumer {
 		r.Region, r.Err = j.View.Read(j.From, j.Limit, j.MaxBytes)
+		if r.Region.Len > 0 { // a wait for the disk while sending would delay all partitions on a follower's connection
+			vfs.Prefetch(r.Region.File, r.Region.Pos, r.Region.Len)
+		}
 		return
 	}
 	var aborted storage.AbortIndex

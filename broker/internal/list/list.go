@@ -59,3 +59,13 @@ func (l *List[T]) MoveToBack(link *Link[T]) {
 	l.Remove(link)
 	l.PushBack(link.value, link)
 }
+
+// MoveToFront makes link, which must be in l, the first link.
+func (l *List[T]) MoveToFront(link *Link[T]) {
+	if l.front == link {
+		return
+	}
+	l.Remove(link)
+	link.next, l.front.prev = l.front, link
+	l.front = link
+}

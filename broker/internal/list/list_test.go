@@ -23,6 +23,9 @@ func TestMatchesSlice(t *testing.T) {
 		case rng.IntN(3) == 0:
 			l.MoveToBack(&v.link)
 			want = append(slices.Delete(want, i, i+1), v)
+		case rng.IntN(2) == 0:
+			l.MoveToFront(&v.link)
+			want = slices.Insert(slices.Delete(want, i, i+1), 0, v)
 		default:
 			l.Remove(&v.link)
 			want = slices.Delete(want, i, i+1)

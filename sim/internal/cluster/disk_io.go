@@ -121,7 +121,7 @@ func (d *diskIO) Submit(addressed job.Job) {
 	d.pacers[dir].Submitted(j, time.Duration(m.cluster.Kernel.Now()))
 	if j.Lane() == job.Reads {
 		d.queuedReads = append(d.queuedReads, addressed)
-		m.setTimer(d.noteReadDelay(d.drawLatency()), timerRunRead, 0)
+		m.setTimer(d.noteReadDelay(d.drawLatency()+m.ExtraReadLatency), timerRunRead, 0)
 		return
 	}
 	q := d.queue(queueID(dir, j.Lane()))

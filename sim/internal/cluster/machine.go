@@ -59,6 +59,7 @@ type Machine struct {
 
 	PausedAt, PausedUntil        clock.Instant
 	DiskSlowUntil, DiskHungUntil clock.Instant
+	ExtraReadLatency             time.Duration // of read jobs alone, as with a cold page cache
 	DisturbedUntil               clock.Instant // the node may be unreachable or slow until then
 	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
 	DiskDelayedUntil             clock.Instant // the end of the last operation that began on a slow or hung disk

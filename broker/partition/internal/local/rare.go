@@ -32,6 +32,9 @@ type RareState struct {
 	Removed           bool                 // a reassignment has removed the replica; see Table.RetainRemoved
 	RejectedAcksAll   bool                 // a write has failed for too small an ISR since the partition's state last changed
 
+	// StreamReads has a leader's latest read for each follower's stream, until it is sent.
+	StreamReads map[metadata.NodeID]*StreamRead
+
 	// The follower has been receiving corrupt batches at this offset since this time, unless that is 0.
 	CorruptAt    record.Offset
 	CorruptSince clock.Instant
