@@ -60,7 +60,7 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 	f.responses++
 	err := l.validateResponse(f.responses, resp, streamed)
 	if err == nil && streamed {
-		err = l.stream.receive(seq, resp, f.windowBytes())
+		err = l.stream.receive(seq, resp, &l.window, now)
 	}
 	if err != nil {
 		if resp.SessionID != 0 {

@@ -50,7 +50,7 @@ type Config struct {
 	// MinBytes is the number of record bytes that ends the wait. Kafka:
 	// replica.fetch.min.bytes.
 	MinBytes int32
-	// MaxBytes limits the size of a response, except for its first batch, and is the window of a stream. Kafka:
+	// MaxBytes limits the size of a response, except for its first batch, and is the largest window of a stream. Kafka:
 	// replica.fetch.response.max.bytes.
 	MaxBytes int32
 	// PartitionMaxBytes is the same limit for each partition. Kafka:
@@ -217,7 +217,7 @@ func (f *Fetcher) Follow(follow Follow, now clock.Instant) {
 func (f *Fetcher) leaderFor(node metadata.NodeID) *leaderState {
 	i, ok := slices.BinarySearchFunc(f.leaders, node, func(l *leaderState, n metadata.NodeID) int { return int(l.node) - int(n) })
 	if !ok {
-		f.leaders = slices.Insert(f.leaders, i, &leaderState{node: node, partitions: make(map[storage.LogID]*partitionState)})
+		f.leaders = slices.Insert(f.leaders, i, &leaderState{node: node, window: newWindow(f.cfg), partitions: make(map[storage.LogID]*partitionState)})
 	}
 	return f.leaders[i]
 }

@@ -45,6 +45,7 @@ type leaderState struct {
 
 	mayStream  bool          // the host can deliver partial responses
 	stream     streamState   // has no calls while inFlightSeq is set
+	window     window        // outlasts the session
 	eagerUntil clock.Instant // see requestEager
 
 	failures      int           // consecutive fetches without a usable response

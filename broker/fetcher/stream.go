@@ -36,14 +36,14 @@ type streamState struct {
 
 type streamCall struct {
 	wire.StreamGrant
-	seq uint64
+	seq               uint64
+	sentAt, expiresAt clock.Instant // its max wait does not end before expiresAt
+	receivedBytes     int64         // of the streamState, at sentAt
+	windowBytes       int64         // likewise, of the window
 }
 
 // SetStreaming sets whether all leaders can stream.
 func (f *Fetcher) SetStreaming(enabled bool) { f.streaming = enabled }
-
-// windowBytes is the size of the records that may be on their way from one leader.
-func (f *Fetcher) windowBytes() int64 { return max(int64(f.cfg.MaxBytes), 1) }
 
 // nextRenewal returns when a stream is due to be replaced.
 func (l *leaderState) nextRenewal() clock.Instant {
@@ -59,12 +59,23 @@ func (l *leaderState) nextRenewal() clock.Instant {
 // sendStreaming sends an incremental Fetch with a grant.
 func (l *leaderState) sendStreaming(f *Fetcher, req *kmsg.FetchRequest, now clock.Instant, out *Out) {
 	s := &l.stream
-	grant := wire.StreamGrant{LimitBytes: s.receivedBytes + f.windowBytes(), Eager: now < l.eagerUntil}
-	grant.Attach(req)
 	period := max(f.cfg.MaxWait, minRenewal)
-	req.MaxWaitMillis = int32(2 * period.Milliseconds()) // so that it lasts until its replacement arrives
+	maxWait := 2 * period // so that it lasts until its replacement arrives
+	call := streamCall{
+		StreamGrant: wire.StreamGrant{LimitBytes: s.receivedBytes, Eager: now < l.eagerUntil},
+		sentAt:      now, expiresAt: now.Add(maxWait), receivedBytes: s.receivedBytes, windowBytes: l.window.bytes,
+	}
 	s.renewAt = now.Add(period)
-	s.calls = append(s.calls, streamCall{grant, f.sendRequest(l.node, req, out)})
+	if !l.window.draining {
+		call.LimitBytes += l.window.bytes
+	} else if len(s.calls) == 0 { // this empty grant measures the round trip, and the next need not wait for it
+		l.window.draining, s.renewAt = false, 0
+	}
+	call.Attach(req)
+	req.MaxWaitMillis = int32(maxWait.Milliseconds())
+	req.MaxBytes = int32((l.window.bytes + 1) / 2) // one response travels while the grant for the other returns
+	call.seq = f.sendRequest(l.node, req, out)
+	s.calls = append(s.calls, call)
 	l.sessionEpoch = l.sessionEpoch%lastEpoch + 1
 }
 
@@ -82,7 +93,7 @@ func (s *streamState) awaits(seq uint64) bool {
 }
 
 // receive checks that a response is the next one and fits its window, and counts it.
-func (s *streamState) receive(seq uint64, resp *wire.Fetched, windowBytes int64) error {
+func (s *streamState) receive(seq uint64, resp *wire.Fetched, w *window, now clock.Instant) error {
 	call, newest := s.calls[0], s.calls[len(s.calls)-1]
 	if seq != call.seq {
 		return fmt.Errorf("%w: an earlier response is missing", errBadResponse)
@@ -96,13 +107,33 @@ func (s *streamState) receive(seq uint64, resp *wire.Fetched, windowBytes int64)
 		return fmt.Errorf("%w: %d bytes exceed the window of %d", errBadResponse, resp.RecordBytes, room)
 	}
 	s.receivedBytes += resp.RecordBytes
-	if newest.LimitBytes-s.receivedBytes <= windowBytes*3/4 {
+	if 4*(s.receivedBytes-newest.receivedBytes) >= newest.windowBytes {
 		s.renewAt = 0
 	}
 	if !resp.Partial {
+		s.measure(resp, w, now)
 		s.calls = s.calls[1:]
 	}
 	return nil
+}
+
+// measure takes the last response of the oldest call. Unless the call has expired, the leader has sent it because the
+// call's window was full, or else because the next call had arrived.
+func (s *streamState) measure(resp *wire.Fetched, w *window, now clock.Instant) {
+	cause := s.calls[0]
+	if s.receivedBytes < cause.LimitBytes {
+		if len(s.calls) == 1 || now >= cause.expiresAt && now.Sub(s.calls[1].sentAt) < w.roundTrip {
+			return
+		}
+		cause = s.calls[1]
+	}
+	d := delivery{took: now.Sub(cause.sentAt), bytes: s.receivedBytes - cause.receivedBytes, windowBytes: cause.windowBytes}
+	for i := range resp.Partitions {
+		for _, b := range resp.Partitions[i].Batches {
+			d.batchBytes = max(d.batchBytes, int64(len(b)))
+		}
+	}
+	w.observe(d, now)
 }
 
 // handleStreamed is handleResponse for one partition of a response to the streaming call seq.
