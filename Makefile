@@ -393,8 +393,8 @@ outages: $(if $(PAWL),,bin/pawl) bin/outages ## real clients under lasting fault
 	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$((6 * $$(nproc))) \
 		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(KAFKA),-kafka) $(OUTAGES)
 
-bench-distance: $(if $(BASELINE),bin/pawl-$(BASELINE)) ## replication with 2, 20 and 70 ms between nodes, on the hosts of make outages (KAFKA=1, BASELINE=commit)
-	@$(MAKE) --no-print-directory outages OUTAGES="-run Distance -parallel 1 \
+bench-distance: $(if $(BASELINE),bin/pawl-$(BASELINE)) ## replication with 2, 20 and 70 ms between nodes and over a narrow link, on the hosts of make outages (KAFKA=1, BASELINE=commit)
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Distance|SharedLink' -parallel 1 \
 		$(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(OUTAGES)"
 
 test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times

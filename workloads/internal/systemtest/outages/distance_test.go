@@ -21,8 +21,7 @@ var (
 
 const baseline system = "baseline"
 
-// TestDistance prints the speed of one partition whose followers are far away. Its producers are near the leader.
-func TestDistance(t *testing.T) {
+func measuredSystems(t *testing.T) []system {
 	systems := choose[system](t, *commitModes, "isr", "quorum")
 	if *baselineBinary != "" {
 		systems = append(systems, baseline)
@@ -30,9 +29,23 @@ func TestDistance(t *testing.T) {
 	if *withKafka {
 		systems = append(systems, kafka)
 	}
+	return systems
+}
+
+// useBinary selects the binary of the baseline for this sandbox, and returns the system to start.
+func (s system) useBinary() system {
+	if s == baseline {
+		*pawlBinary = *baselineBinary
+		return "isr"
+	}
+	return s
+}
+
+// TestDistance prints the speed of one partition whose followers are far away. Its producers are near the leader.
+func TestDistance(t *testing.T) {
 	tb := newTable(t, "round trip", "system", "one at a time, ms", "50/s, ms", "1,000/s, ms", "MB/s", "TCP, MB/s")
 	for _, roundTrip := range choose(t, *roundTrips, 2*time.Millisecond, 20*time.Millisecond, 70*time.Millisecond) {
-		for _, s := range systems {
+		for _, s := range measuredSystems(t) {
 			tb.row(fmt.Sprint(roundTrip, ",", s), func(t *testing.T) { measureDistance(t, roundTrip, s) })
 		}
 	}
@@ -40,38 +53,39 @@ func TestDistance(t *testing.T) {
 
 func measureDistance(t *testing.T, roundTrip time.Duration, s system) {
 	cells := []string{roundTrip.String(), string(s)}
-	if s == baseline {
-		*pawlBinary, s = *baselineBinary, "isr"
-	}
 	startNetwork(t)
 	delayNodes(t, roundTrip)
 	tcp := tcpBytesPerSecond(t, 1, 2)
-	b := startNodes(t, s, "")
+	b := startNodes(t, s.useBinary(), "")
 	b.createTopic(inputTopic, b.victim)
 	b.restoreLeaders()
 
 	const smallBytes, largeBytes = 1000, 1_000_000
-	bulk := float64(len(b.timeProduces(16, largeBytes, 0))) * largeBytes / loadDuration.Seconds()
-	frequent := b.timeProduces(200, smallBytes, time.Millisecond)
-	rare := b.timeProduces(16, smallBytes, 20*time.Millisecond)
-	for _, sorted := range [][]time.Duration{b.timeProduces(1, smallBytes, 0), rare, frequent} {
-		cells = append(cells, fmt.Sprintf("%.1f", sorted[len(sorted)/2].Seconds()*1000))
+	bulk := float64(len(b.timeProduces(b.victim, 0, 16, largeBytes, 0))) * largeBytes / loadDuration.Seconds()
+	frequent := b.timeProduces(b.victim, 0, 200, smallBytes, time.Millisecond)
+	rare := b.timeProduces(b.victim, 0, 16, smallBytes, 20*time.Millisecond)
+	for _, sorted := range [][]time.Duration{b.timeProduces(b.victim, 0, 1, smallBytes, 0), rare, frequent} {
+		cells = append(cells, medianMillis(sorted))
 	}
 	report(append(cells, fmt.Sprintf("%.0f", bulk/1e6), fmt.Sprintf("%.0f", tcp/1e6))...)
 }
 
-// timeProduces returns the sorted latencies of the records that partition 0 acknowledges within one load. Each connection
+func medianMillis(sorted []time.Duration) string {
+	return fmt.Sprintf("%.1f", sorted[len(sorted)/2].Seconds()*1000)
+}
+
+// timeProduces returns the sorted latencies of the records that a partition on h acknowledges within one load. Each connection
 // has one request in flight, since Kafka handles no more. A record is due after each interval or, if that is 0, whenever
 // a connection is free.
-func (b *testbed) timeProduces(connections, sizeBytes int, interval time.Duration) (latencies []time.Duration) {
+func (b *testbed) timeProduces(h host, partition, connections, sizeBytes int, interval time.Duration) (latencies []time.Duration) {
 	ctx, batch := b.t.Context(), encodeBatch("", sizeBytes)
 	var leaders []*kgo.Broker
 	var topicID [16]byte
 	for range connections {
 		client := b.newClient()
 		defer client.Close()
-		leader := client.SeedBrokers()[b.victim-1]
-		topicID, leaders = awaitLeadership(ctx, leader, b.victim, 0), append(leaders, leader)
+		leader := client.SeedBrokers()[h-1]
+		topicID, leaders = awaitLeadership(ctx, leader, h, partition), append(leaders, leader)
 	}
 	start := time.Now()
 	from, until := start.Add(*loadDuration), start.Add(2**loadDuration)
@@ -85,7 +99,7 @@ func (b *testbed) timeProduces(connections, sizeBytes int, interval time.Duratio
 					due = start.Add(time.Duration(n) * interval)
 					time.Sleep(time.Until(due))
 				}
-				if err := produceAt(ctx, leader, topicID, 0, batch); err != nil {
+				if err := produceAt(ctx, leader, topicID, partition, batch); err != nil {
 					b.t.Error(err)
 					return
 				}
