@@ -65,7 +65,7 @@ func (s *State) ExpireRestored(wall record.Timestamp, idle time.Duration) {
 // expire forgets a producer, unless it has an open transaction.
 func (s *State) expire(id record.ProducerID, e *producerEntry) {
 	if s.openTransaction(id) == nil {
-		s.expiredBelow = max(s.expiredBelow, e.end())
+		s.producers.expiredBelow = max(s.producers.expiredBelow, e.end())
 		s.producers.remove(id)
 	}
 }
@@ -73,7 +73,12 @@ func (s *State) expire(id record.ProducerID, e *producerEntry) {
 // ExpiredBelow returns the end of the last write of the newest producer that has expired since the state was created or
 // restored. Offsets rise with time, so everything below it was written longer ago than producers are remembered. Unlike
 // the records' timestamps, which clients choose, that is evidence of their age.
-func (s *State) ExpiredBelow() record.Offset { return s.expiredBelow }
+func (s *State) ExpiredBelow() record.Offset {
+	if s.producers == nil {
+		return 0
+	}
+	return s.producers.expiredBelow
+}
 
 // AddCopied is Add for a batch from a leader with the given ExpiredBelow. An older batch still counts towards its
 // transaction, but does not make its producer active again.

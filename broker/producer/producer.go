@@ -126,7 +126,6 @@ type State struct {
 	rejected      map[record.ProducerID]rejectedBatch // not in snapshots, because no request outlives the process
 	txns          *transactions                       // nil until the first transactional batch
 	highWatermark record.Offset                       // the high watermark, as last passed to SetHighWatermark
-	expiredBelow  record.Offset                       // see ExpiredBelow
 }
 
 // Len is how many producers are known.
@@ -228,7 +227,9 @@ func (s *State) CanTruncate(end record.Offset) bool {
 // Truncate undoes every batch that reaches past end, after a truncation.
 func (s *State) Truncate(end record.Offset) {
 	s.highWatermark = min(s.highWatermark, end)
-	s.expiredBelow = min(s.expiredBelow, end)
+	if s.producers != nil {
+		s.producers.expiredBelow = min(s.producers.expiredBelow, end)
+	}
 	for _, id := range s.producers.matching(func(e *producerEntry) bool { return e.end() > end }) {
 		e := s.producers.edit(id)
 		e.batches, e.markers = e.below(end)

@@ -17,6 +17,8 @@ type producerSet struct {
 	tree tree
 	// generation marks the entries that no clone shares.
 	generation uint64
+	// expiredBelow is State.ExpiredBelow. It is here so that a partition without producers does not pay for it.
+	expiredBelow record.Offset
 
 	// stampedAt and stampedWall are one moment on the monotonic and the wall clock, which dates the writes up to it.
 	stampedAt   clock.Instant
@@ -112,7 +114,7 @@ func (ps *producerSet) lastWrite(e *producerEntry) record.Timestamp {
 // Clone returns a copy that another goroutine may read while s changes. Its cost depends only on the unstable
 // transactions. The copy lacks the rejected batches.
 func (s *State) Clone() *State {
-	clone := &State{highWatermark: s.highWatermark, expiredBelow: s.expiredBelow}
+	clone := &State{highWatermark: s.highWatermark}
 	if s.producers != nil {
 		s.producers.generation++
 		clone.producers = new(*s.producers)
