@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -87,8 +88,8 @@ func (c *counters) countAssignment(p *local.Partition, next *metadata.Partition,
 	if next.Leader != self {
 		return
 	}
-	p.LeaderISRSize = int16(len(next.ISR))
-	after := int64(len(next.ISR))
+	p.LeaderISRSize = uint8(min(len(next.ISR), math.MaxUint8))
+	after := int64(p.LeaderISRSize)
 	switch {
 	case before > 0: // this broker was already the leader
 		c.replicas.ISRExpands += max(0, after-before)

@@ -42,7 +42,7 @@ type Partition struct {
 	Truncating           bool    // a truncation is outstanding, or a reset
 	Dir                  job.Dir // the data directory that holds the log
 
-	LeaderISRSize int16 // the ISR size in the last assignment, for metrics; 0 if another node leads
+	LeaderISRSize uint8 // the ISR size in the last assignment, up to 255, for metrics; 0 if another node leads
 	QuorumCommit  bool  // in the last assignment, for metrics
 	AppendedBytes int64 // since the partition was opened
 }
