@@ -32,6 +32,7 @@ func (n *Node) openPartitions() {
 	c := &n.cluster
 	c.partitionsOpen = true
 	n.applyBrokerConfig()
+	n.updateTopicDefaults()
 	n.partitionTable.SetImage(c.image())
 	n.observeFeatureLevel()
 
@@ -162,11 +163,26 @@ func (n *Node) assignChangedPartitions(delta metadata.Delta) {
 	}
 }
 
-// reconfigureTopics passes changed topic configs to the table. Broker configs supply the defaults, so a change of
-// those affects all topics.
+// topicDefaults is what topics inherit from the configs of the brokers.
+type topicDefaults struct {
+	values []metadata.ConfigValue
+	minISR int
+}
+
+// updateTopicDefaults reports whether the defaults of topics have changed since its last call.
+func (n *Node) updateTopicDefaults() (changed bool) {
+	c := &n.cluster
+	before := c.topicDefaults
+	c.topicDefaults = topicDefaults{metadata.DescribeTopicConfigs(nil, c.brokerConfig), c.image().MinISR(&metadata.Topic{})}
+	sameValue := func(a, b metadata.ConfigValue) bool { return a.Value == b.Value && a.Null == b.Null }
+	return before.minISR != c.topicDefaults.minISR || !slices.EqualFunc(before.values, c.topicDefaults.values, sameValue)
+}
+
+// reconfigureTopics passes changed topic configs to the table. A change of their defaults affects all topics.
 func (n *Node) reconfigureTopics(delta metadata.Delta, at partition.Moment) {
 	configured := slices.Values(delta.Configured)
-	if len(delta.BrokerConfigs) > 0 || delta.FeatureLevel >= metadata.LevelQuorumCommit { // a static pawl.commit now applies
+	defaultsChanged := len(delta.BrokerConfigs) > 0 && n.updateTopicDefaults()
+	if defaultsChanged || delta.FeatureLevel >= metadata.LevelQuorumCommit { // a static pawl.commit now applies
 		configured = n.Image().AllTopics()
 	}
 	for t := range configured {
@@ -190,10 +206,18 @@ func (n *Node) applyBrokerConfig() {
 // broker's defaults.
 func (n *Node) partitionTopic(t *metadata.Topic) partition.Topic {
 	c := &n.cluster
-	if c.cachedTopicSource != t {
-		c.cachedTopicSource, c.cachedTopic = t, partition.Topic{ID: t.ID, Name: t.Name, Config: t.Config(c.brokerConfig)}
+	if c.cachedTopicSource == nil || !configuredAlike(c.cachedTopicSource, t) {
+		c.cachedTopicSource, c.cachedConfig = t, t.Config(c.brokerConfig)
 	}
-	return c.cachedTopic
+	return partition.Topic{ID: t.ID, Name: t.Name, Config: c.cachedConfig}
+}
+
+// configuredAlike reports whether two topics are certain to have the same result of Topic.Config.
+func configuredAlike(a, b *metadata.Topic) bool {
+	isOrdinary := func(t *metadata.Topic) bool {
+		return t.Mirror == nil && t.Trash == metadata.Trash{} && !metadata.IsInternal(t.Name)
+	}
+	return a == b || isOrdinary(a) && isOrdinary(b) && slices.Equal(a.Configs, b.Configs)
 }
 
 // assignPartition passes a partition's state to the table, or drops the local replica if the partition

@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -16,11 +20,29 @@ func (n *Node) autoCreate(view *controller.View, req *kmsg.CreateTopicsRequest, 
 	if view.Image.Quotas().Len() > 0 {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagClientID, []byte(view.ClientID))
 	}
-	n.callController(req, func(resp kmsg.Response) {
-		var rejected []controller.Refusal
-		if created, ok := resp.(*kmsg.CreateTopicsResponse); ok {
-			rejected = controller.AutoCreateFailures(created)
+	parts, err := n.split(req)
+	if err != nil { // there are too many
+		done(controller.AutoCreateFailures(wire.ErrorResponse(req, err).(*kmsg.CreateTopicsResponse)))
+		return
+	}
+	if !slices.ContainsFunc(req.Topics, func(t kmsg.CreateTopicsRequestTopic) bool { return !metadata.IsInternal(t.Topic) }) {
+		parts = []kmsg.Request{req} // the topics of a coordinator are created together
+	}
+	n.autoCreateParts(parts, controller.DefaultConfig().MaxRecords, nil, done)
+}
+
+// autoCreateParts sends the parts of a request in turn, until they have added maxRecords topics and partitions.
+func (n *Node) autoCreateParts(parts []kmsg.Request, maxRecords int, rejected []controller.Refusal, done func([]controller.Refusal)) {
+	n.callController(parts[0], func(resp kmsg.Response) {
+		created, responded := resp.(*kmsg.CreateTopicsResponse)
+		if responded {
+			rejected = append(rejected, controller.AutoCreateFailures(created)...)
+			maxRecords -= n.addedRecords(n.Image(), parts[0], created)
 		}
-		done(rejected)
+		if !responded || len(parts) == 1 || maxRecords <= 0 {
+			done(rejected)
+			return
+		}
+		n.tasks.Continue(n.moment(), func(partition.Moment, *partition.Out) { n.autoCreateParts(parts[1:], maxRecords, rejected, done) })
 	})
 }

@@ -22,8 +22,27 @@ func init() {
 			{name: "create", run: createManyTopics, objectsPerItem: 15, bytesPerItem: sampleBytesPerPartition},
 			{name: "alter configs", run: alterManyTopics, objectsPerItem: 15, bytesPerItem: sampleBytesPerPartition},
 			{name: "describe configs", run: describeManyTopics, objectsPerItem: 2, bytesPerItem: sampleBytesPerPartition},
+			{name: "unrelated broker setting", run: setBrokerDefault("pawl.scrub.interval.ms", "3600000"), bytesPerItem: sampleBytesPerPartition},
+			{name: "default of the topics", run: setBrokerDefault("message.max.bytes", "2000000"), bytesPerItem: sampleBytesPerPartition},
 			{name: "add partitions", run: growManyTopics, objectsPerItem: 15, bytesPerItem: 2 * sampleBytesPerPartition},
 			{name: "delete", run: deleteManyTopics, objectsPerItem: 15, bytesPerItem: 2 * sampleBytesPerPartition},
+			{name: "auto-create", run: autoCreateManyTopics, objectsPerItem: 15, bytesPerItem: sampleBytesPerPartition},
+		},
+	}, stateKind{
+		name: "acls", small: 1000, full: 20_000,
+		settings: []metadata.Config{
+			{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+			{Name: "allow.everyone.if.no.acl.found", Value: "true"},
+		},
+		fill: func(n *steppedNode, size int) {
+			for from := 0; from < size; from += 500 {
+				n.createACLs(from, from+500)
+			}
+		},
+		chores: []chore{
+			{name: "add some", run: func(n *steppedNode, size int) { n.createACLs(size, size+100) }},
+			{name: "authorize", run: func(n *steppedNode, _ int) { n.createTopic("t", 1) }},
+			{name: "periodic work", run: func(n *steppedNode, _ int) { n.runFor(time.Minute) }},
 		},
 	}, stateKind{
 		name: "partitions", small: 500, full: 20_000,
@@ -121,5 +140,31 @@ func listAllPartitions(n *steppedNode, size int) {
 	resp := n.ask(&kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse)
 	if slices.ContainsFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return len(t.Partitions) != size/len(resp.Topics) }) {
 		n.tb.Fatal("a topic lacks partitions")
+	}
+}
+
+func autoCreateManyTopics(n *steppedNode, size int) {
+	req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true}
+	for i := range size {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: new(numberedTopic(i))})
+	}
+	expectResults(n, n.ask(req).(*kmsg.MetadataResponse).Topics, size,
+		func(r kmsg.MetadataResponseTopic) (string, int16) { return *r.Topic, r.ErrorCode })
+}
+
+func setBrokerDefault(name, value string) func(*steppedNode, int) {
+	return func(n *steppedNode, _ int) { n.setConfig(kmsg.ConfigResourceTypeBroker, "", name, value) }
+}
+
+func (n *steppedNode) createACLs(from, to int) {
+	req := &kmsg.CreateACLsRequest{Version: 3}
+	for i := from; i < to; i++ {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: numberedTopic(i), ResourcePatternType: kmsg.ACLResourcePatternTypePrefixed,
+			Principal: "User:other", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeAllow,
+		})
+	}
+	if n.ask(req); n.node.Image().ACLs().Len() != to {
+		n.tb.Fatalf("%d ACLs, want %d", n.node.Image().ACLs().Len(), to)
 	}
 }

@@ -49,7 +49,7 @@ func init() {
 // fillLog creates the topic t, and writes batches of one record to it.
 func (n *steppedNode) fillLog(batches, segmentBytes int, producer func(int) record.ProducerID) {
 	n.createTopic("t", 1)
-	n.configureLog("segment.bytes", fmt.Sprint(segmentBytes))
+	n.setConfig(kmsg.ConfigResourceTypeTopic, "t", "segment.bytes", fmt.Sprint(segmentBytes))
 	var requests []wire.Request
 	for i := range batches {
 		requests = append(requests, produceRequest("t", 0, keyedBatch(producer(i), n.Wall())))
@@ -63,9 +63,9 @@ func (n *steppedNode) fillLog(batches, segmentBytes int, producer func(int) reco
 	}
 }
 
-func (n *steppedNode) configureLog(name, value string) {
+func (n *steppedNode) setConfig(kind kmsg.ConfigResourceType, resource, name, value string) {
 	resp := n.ask(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+		ResourceType: kind, ResourceName: resource,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
 	}}})
 	if code := resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode; code != 0 {
@@ -98,7 +98,7 @@ func trimLog(n *steppedNode, size int) {
 }
 
 func compactLog(n *steppedNode, _ int) {
-	n.configureLog("cleanup.policy", "compact")
+	n.setConfig(kmsg.ConfigResourceTypeTopic, "t", "cleanup.policy", "compact")
 	n.runUntil("a compaction has ended", func() bool { return n.node.Stats().Compactions > 0 })
 }
 

@@ -34,10 +34,11 @@ type cluster struct {
 
 	brokerConfig metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
 
-	// cachedTopic is the result of partitionTopic for cachedTopicSource, which is immutable. One
-	// entry suffices, because consecutive partitions mostly belong to the same topic.
+	// cachedConfig is the configuration of cachedTopicSource, which is immutable. One entry suffices, because the
+	// partitions of a topic are assigned together, and topics with similar names are usually configured alike.
 	cachedTopicSource *metadata.Topic
-	cachedTopic       partition.Topic
+	cachedConfig      metadata.TopicConfig
+	topicDefaults     topicDefaults // as last applied to all topics
 }
 
 func (c *cluster) init(cfg Config, env Env) {

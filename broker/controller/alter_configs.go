@@ -242,6 +242,9 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 	records = append(records, releaseDefaults(d.image, node, ops)...)
 	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {
 		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
+		if next.MinISR(&metadata.Topic{}) >= d.image.MinISR(&metadata.Topic{}) {
+			return nil
+		}
 		var elrChanges []metadata.Record
 		for t := range next.AllTopics() {
 			if next.MinISR(t) < d.image.MinISR(t) {

@@ -70,6 +70,10 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 	}
 
 	autoCreate := v.Config.AutoCreateTopics() && (req.Version < 4 || req.AllowAutoTopicCreation)
+	refusals := map[string]error{}
+	for _, r := range rejected {
+		refusals[r.Name] = r.Err
+	}
 	seen := map[metadataKey]bool{}
 	for i := range req.Topics {
 		key := metadataKeyOf(&req.Topics[i])
@@ -84,7 +88,7 @@ func (v *View) Metadata(req *kmsg.MetadataRequest, rejected []Refusal) (resp *km
 		}
 		// The topic is missing. Report why its creation failed if it has been tried, and otherwise ask the
 		// caller to create it.
-		if reason := autoCreateError(rejected, key.name); reason != nil && key.byName {
+		if reason := refusals[key.name]; reason != nil && key.byName {
 			err = reason
 		} else if autoCreate && key.byName && metadata.ValidateTopicName(key.name) == nil {
 			toCreate = append(toCreate, key.name)
@@ -150,17 +154,6 @@ func (v *View) findTopic(key metadataKey) (*metadata.Topic, error) {
 		return t, nil
 	}
 	return nil, fmt.Errorf("%w: %s", metadata.ErrUnknownTopic, key.name)
-}
-
-// autoCreateError returns the error with which the controller rejected the creation of a
-// topic, or nil.
-func autoCreateError(rejected []Refusal, name string) error {
-	for _, r := range rejected {
-		if r.Name == name {
-			return r.Err
-		}
-	}
-	return nil
 }
 
 // metadataTopic returns the response entry of an existing topic. operations is the bit set of authorized
