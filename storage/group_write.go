@@ -75,6 +75,9 @@ func (g *Group) write() error {
 // writeStages drafts the journal records of each stage, writes the batches, and then writes the indexes.
 // Only the second step runs in parallel for different logs, because the others change the store.
 func (g *Group) writeStages() error {
+	if err := g.writer.files.reuseSpares(g.stages); err != nil {
+		return err
+	}
 	workBytes := int64(0)
 	for i := range g.stages {
 		if err := g.draftStage(&g.stages[i]); err != nil {
@@ -115,7 +118,7 @@ func (g *Group) draftStage(st *logStage) error {
 	}
 	for i := range st.segmentWrites {
 		w := &st.segmentWrites[i]
-		if err := g.writer.files.openSegmentWrite(w, st.batches[w.from:w.to]); err != nil {
+		if err := g.writer.files.openSegmentWrite(w); err != nil {
 			return err
 		}
 		start := segmentPos{log: st.next.logID(), base: w.seg.base, generation: w.seg.generation, pos: w.pos}
@@ -150,12 +153,17 @@ func (g *Group) draftStage(st *logStage) error {
 	return nil
 }
 
+// needsFile reports whether the write begins a segment that has no file yet.
+func (w *segmentWrite) needsFile() bool { return w.pos == 0 && w.seg.file.Load() == nil }
+
 // openSegmentWrite opens or creates the file of a segmentWrite, which the next checkpoint will sync.
-func (sf *segmentFiles) openSegmentWrite(w *segmentWrite, batches []record.Batch) (err error) {
-	if w.pos == 0 && w.seg.file.Load() == nil {
-		if err := sf.createSegmentFile(w.seg, batches); err != nil {
+func (sf *segmentFiles) openSegmentWrite(w *segmentWrite) (err error) {
+	if w.needsFile() {
+		f, err := sf.createFile(w.seg.name())
+		if err != nil {
 			return err
 		}
+		w.seg.file.Store(f)
 	}
 	if w.file, err = w.seg.open(); err == nil {
 		sf.markDirty(w.seg)

@@ -161,6 +161,25 @@ func TestExpiredSegmentIsOverwritten(t *testing.T) {
 	}
 }
 
+func TestSegmentsThatBeginTogetherShareTheSyncOfTheirMarkers(t *testing.T) {
+	syncsFor := func(segments int) int64 {
+		l := newRetainedLog(t)
+		l.must(l.append((segments + 1) * batchesPerSegment))
+		_, err := l.store.RaiseStart(l.id, record.Offset(segments*batchesPerSegment), nil)
+		l.must(err)
+		l.checkpoint()
+		l.wantFiles(segments, 0)
+		before := l.disk.Stats().Syncs
+		l.must(l.append(segments * batchesPerSegment))
+		l.wantFiles(0, segments)
+		l.wantIntact()
+		return l.disk.Stats().Syncs - before
+	}
+	if one, four := syncsFor(1), syncsFor(4); four != one {
+		t.Errorf("reusing four files takes %d syncs, and one file %d", four, one)
+	}
+}
+
 func TestDeletedDataIsReleased(t *testing.T) {
 	releases := map[string]func(*retainedLog){
 		"age":   func(l *retainedLog) { l.policy.Now += l.policy.MaxAge; l.checkpoint() },

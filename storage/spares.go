@@ -226,52 +226,89 @@ func (p *reusePool) takeSpare(seg *segment, batches []record.Batch) *spare {
 	return sp
 }
 
-// createSegmentFile gives a segment its file, which is a spare if possible. batches are the first to be written.
-func (sf *segmentFiles) createSegmentFile(seg *segment, batches []record.Batch) error {
-	if sp := sf.reuse.takeSpare(seg, batches); sp != nil {
-		// A spare exists only on a Cache. If it is no longer usable, a new file will do.
-		err := sf.fs.(*vfs.Cache).CheckOverwrite(sp.name())
-		usable := err == nil
-		if usable {
-			if err = sf.reuseSpare(seg, sp); err == nil {
-				return nil
-			}
-		}
-		sf.obsolete = append(sf.obsolete, obsoleteFile{name: sp.name()})
-		if usable && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("reuse %s: %w", sp.name(), err)
-		}
-	}
-	f, err := sf.createFile(seg.name())
-	if err == nil {
-		seg.file.Store(f)
-	}
-	return err
+// A reservedSpare is a spare that a new segment has taken from the pool.
+type reservedSpare struct {
+	*spare
+	newSeg *segment
 }
 
-// reuseSpare creates the segment's marker, and then gives the spare the segment's name. Even after an error the
-// marker may exist, and seg.reused is then set.
-func (sf *segmentFiles) reuseSpare(seg *segment, sp *spare) error {
-	r := &reusedFile{seg: seg, newestStale: sp.seg.maxTime, spareSince: sp.since}
+// reuseSpares gives spares to the segments that a group begins, where possible. Partitions with equal loads roll
+// together, so their markers share one sync. Even after an error a marker may exist, and the segment's reused is then set.
+func (sf *segmentFiles) reuseSpares(stages []logStage) error {
+	reserved := sf.reserveSpares(stages)
+	if len(reserved) == 0 {
+		return nil
+	}
+	defer func() {
+		for _, r := range reserved {
+			if r.newSeg.file.Load() == nil {
+				sf.obsolete = append(sf.obsolete, obsoleteFile{name: r.name()})
+			}
+		}
+	}()
+	for _, r := range reserved {
+		if err := sf.createMarker(r); err != nil {
+			return fmt.Errorf("reuse %s: %w", r.name(), err)
+		}
+	}
+	// This sync also makes the spares' names durable, so that a crash cannot bring back a deleted segment with
+	// new bytes in it.
+	if err := sf.fs.SyncDir(logsDir); err != nil {
+		return fmt.Errorf("sync %s: %w", logsDir, err)
+	}
+	for _, r := range reserved {
+		// If the spare was removed meanwhile, a new file will do.
+		if err := sf.renameSpare(r); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("reuse %s: %w", r.name(), err)
+		}
+	}
+	return nil
+}
+
+// reserveSpares takes a usable spare for each new segment of the stages that can have one.
+func (sf *segmentFiles) reserveSpares(stages []logStage) (reserved []reservedSpare) {
+	for i := range stages {
+		st := &stages[i]
+		for _, w := range st.segmentWrites {
+			if !w.needsFile() {
+				continue
+			}
+			sp := sf.reuse.takeSpare(w.seg, st.batches[w.from:w.to])
+			switch {
+			case sp == nil:
+			case sf.fs.(*vfs.Cache).CheckOverwrite(sp.name()) == nil: // a spare exists only on a Cache
+				reserved = append(reserved, reservedSpare{sp, w.seg})
+			default:
+				sf.obsolete = append(sf.obsolete, obsoleteFile{name: sp.name()})
+			}
+		}
+	}
+	return reserved
+}
+
+// createMarker creates the new segment's marker, without making it durable.
+func (sf *segmentFiles) createMarker(sp reservedSpare) error {
+	r := &reusedFile{seg: sp.newSeg, newestStale: sp.seg.maxTime, spareSince: sp.since}
 	marker, err := sf.fs.Create(r.markerName())
 	if err != nil {
 		return err
 	}
-	seg.reused = r
+	sp.newSeg.reused = r
 	sf.reuse.mu.Lock()
 	sf.reuse.reused = append(sf.reuse.reused, r)
 	sf.reuse.mu.Unlock()
-	// This sync also makes the spare's name durable, so that a crash cannot bring back the deleted segment with
-	// new bytes in it.
-	if err := errors.Join(marker.Close(), sf.fs.SyncDir(logsDir)); err != nil {
-		return err
-	}
-	if err := sf.fs.Rename(sp.name(), seg.name()); err != nil {
+	return marker.Close()
+}
+
+// renameSpare makes a spare the file of its new segment, whose marker must be durable.
+func (sf *segmentFiles) renameSpare(sp reservedSpare) error {
+	if err := sf.fs.Rename(sp.name(), sp.newSeg.name()); err != nil {
 		return err
 	}
 	sf.logsDirDirty = true
-	seg.file.Store(new(sp.file))
+	sp.newSeg.file.Store(new(sp.file))
 	assert.Reached("storage: segment file reused")
+	r := sp.newSeg.reused
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stale.to = sp.seg.size
