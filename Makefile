@@ -476,7 +476,7 @@ neighbours: build $(if $(KAFKA),bin/kafka) ## a bystander's waits beside much st
 
 WITH_VOLUME = workloads/internal/bench/cloud/with-volume
 bench-cloud: bin/bench $(if $(KAFKA),bin/kafka) ## fixed rates and sustained throughput on a modelled cloud volume; Linux and root (KAFKA=1; BENCH holds flags)
-	$(WITH_VOLUME) 3072 bin/data-volume \
+	$(WITH_VOLUME) 4096 bin/data-volume \
 		bin/bench --preset cloud --out bin/bench-cloud.jsonl --dir $(CURDIR)/bin/data-volume $(if $(KAFKA),--kafka 'bin/kafka/*') $(BENCH)
 
 bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/throughput.svg
