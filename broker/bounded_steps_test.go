@@ -44,6 +44,8 @@ type chore struct {
 	bytesPerItem uint64
 	// objectsPerItem is the like for a request whose entries each have a line in the audit log.
 	objectsPerItem uint64
+	// fillsMaps allows for the growth of a large map, which Go bounds by splitting one table of it at a time.
+	fillsMaps bool
 }
 
 // stateKinds is filled by the init functions of the files bounded_*_test.go.
@@ -64,7 +66,11 @@ func TestLargestStepDoesNotGrowWithState(t *testing.T) {
 				if got, limit := large[i].objects, 2*small[i].objects+c.objectsPerItem*uint64(size)+100; got > limit {
 					t.Errorf("%s: a step allocates %d objects at size %d, and %d at size %d", c.name, got, size, small[i].objects, kind.small)
 				}
-				if got, limit := large[i].bytes, 2*small[i].bytes+c.bytesPerItem*uint64(size)+32<<10; got > limit {
+				allowance := c.bytesPerItem*uint64(size) + 32<<10
+				if c.fillsMaps {
+					allowance += 256 << 10
+				}
+				if got, limit := large[i].bytes, 2*small[i].bytes+allowance; got > limit {
 					t.Errorf("%s: a step allocates %d bytes at size %d, and %d at size %d", c.name, got, size, small[i].bytes, kind.small)
 				}
 			}
@@ -92,23 +98,36 @@ type stepCost struct {
 }
 
 func (k stateKind) measure(tb testing.TB, size, sliceItems int) (costs []stepCost) {
+	n := newSteppedNode(tb, sliceItems, k.settings...)
+	k.fill(n, size)
+	for _, c := range k.chores {
+		costs = append(costs, n.measure(func() { c.run(n, size) }))
+	}
+	return costs
+}
+
+func newSteppedNode(tb testing.TB, sliceItems int, settings ...metadata.Config) *steppedNode {
 	cfg := broker.DefaultConfig(1, "test")
 	cfg.SliceItems, cfg.Monitor.Enabled = sliceItems, true
+	cfg.Membership.JumpProbation = time.Second
 	var err error
-	if cfg.Broker, err = metadata.NewBrokerConfig(k.settings); err != nil {
+	if cfg.Broker, err = metadata.NewBrokerConfig(settings); err != nil {
 		tb.Fatal(err)
 	}
 	n := &steppedNode{tb: tb, cfg: cfg, disk: simdisk.New()}
 	n.restart()
-	k.fill(n, size)
+	return n
+}
+
+// measure returns the cost of the steps of f.
+func (n *steppedNode) measure(f func()) stepCost {
+	runtime.GC()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would count as CPU time of a step
-	for _, c := range k.chores {
-		runtime.GC()
-		n.cost = &stepCost{}
-		c.run(n, size)
-		costs = append(costs, *n.cost)
-	}
-	return costs
+	var cost stepCost
+	n.cost = &cost
+	f()
+	n.cost = nil
+	return cost
 }
 
 // steppedNode hosts one node in simulated time, and measures its steps.
@@ -149,19 +168,21 @@ func (n *steppedNode) restart() {
 
 // onLoop runs what a host runs on the event loop: a step, or an inspection of the node.
 func (n *steppedNode) onLoop(f func()) {
-	if n.cost == nil {
+	switch c := n.cost; {
+	case c == nil:
 		f()
-		return
+	case n.cfg.SliceItems == 0: // a benchmark
+		began := cpuTime(n.tb)
+		f()
+		cpu := cpuTime(n.tb) - began
+		c.cpu, c.totalCPU = max(c.cpu, cpu), c.totalCPU+cpu
+	default:
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		f()
+		runtime.ReadMemStats(&after)
+		c.objects, c.bytes = max(c.objects, after.Mallocs-before.Mallocs), max(c.bytes, after.TotalAlloc-before.TotalAlloc)
 	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	began := cpuTime(n.tb)
-	f()
-	cpu := cpuTime(n.tb) - began
-	runtime.ReadMemStats(&after)
-	c := n.cost
-	c.objects, c.bytes = max(c.objects, after.Mallocs-before.Mallocs), max(c.bytes, after.TotalAlloc-before.TotalAlloc)
-	c.cpu, c.totalCPU = max(c.cpu, cpu), c.totalCPU+cpu
 }
 
 // unmeasured runs the steps of f without measuring them.

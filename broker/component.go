@@ -79,6 +79,7 @@ func (n *Node) initComponents() {
 	hooks[relayID] = n.relayHooks()
 
 	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
+	n.coordinators.TakeListFilter = n.admission.ACLs.TakeListFilter
 	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
 	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
 		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),

@@ -84,7 +84,7 @@ func (n *Node) monitorInput() monitor.Input {
 	now := n.env.Clock.Now()
 	return monitor.Input{
 		Now:      now,
-		Sample:   n.Sample,
+		Sample:   n.sampleForMonitor,
 		Quorum:   n.Quorum().Status(now),
 		QuorumID: n.Quorum().ID(),
 		Loss:     n.cluster.controller.Outsiders().Loss(now),
@@ -95,12 +95,16 @@ func (n *Node) nextMonitorTick() clock.Instant {
 	if n.monitor == nil || n.phase >= stopping {
 		return clock.Never
 	}
-	return n.monitor.NextTick()
+	return min(n.monitor.NextTick(), n.census.nextWake())
 }
 
 // wakeMonitor runs the monitor's periodic evaluation if it is due, and sends the resulting health reports.
 func (n *Node) wakeMonitor() {
 	if n.env.Clock.Now() < n.nextMonitorTick() {
+		return
+	}
+	isTick := n.env.Clock.Now() >= n.monitor.NextTick()
+	if n.advanceCensus(isTick); !isTick {
 		return
 	}
 	wasStalled := n.monitor.Stall() != ""

@@ -96,6 +96,7 @@ type Node struct {
 	dirs       *logdir.Set
 	meters     *meters
 	monitor    *monitor.Monitor // nil while the node recovers, or if it is off
+	census     monitorCensus
 	timePeak   timePeak
 	clockSkew  record.Timestamp // see Moment.Skew
 	linkCalls  linkCalls

@@ -104,8 +104,9 @@ func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
 	if c := n.cluster.controller; c != nil {
 		s.Trash = telemetry.Trash{Evictions: c.Evictions().Count, LastEviction: c.Evictions().Last}
 	}
-	if detail&telemetry.WithGroups != 0 {
-		n.groups.Sample(&s)
+	if c := n.newCensus(detail); c != nil {
+		c.Count(nil)
+		c.Read(&s)(s.Image, nil)
 	}
 	return s
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/share"
 	"github.com/pawlbroker/pawl/broker/group/internal/streams"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -136,13 +137,38 @@ func (s *Shard) OffsetStats() OffsetStats { return s.offsets.OffsetStats() }
 // Sample appends the shard's groups to out.Groups, for monitoring. It includes changes whose records
 // have not committed yet.
 func (s *Shard) Sample(out *telemetry.Sample) {
-	for _, id := range s.core.GroupIDs() {
-		summary := s.core.LookupOrSimple(id).Summary()
-		g := telemetry.Group{
-			ID: id, Share: summary.TypeName == shard.TypeShare, State: summary.State, Members: summary.Members, Epoch: summary.Epoch,
-			Rebalances: slices.Clone(summary.Rebalances),
-		}
-		s.offsets.Sample(&g)
-		out.Groups = append(out.Groups, g)
+	for id := range s.core.IDs.All {
+		const withOffsets = true
+		out.Groups = append(out.Groups, s.describe(id, withOffsets))
 	}
+}
+
+func (s *Shard) describe(id string, withOffsets bool) telemetry.Group {
+	summary := s.core.LookupOrSimple(id).Summary()
+	g := telemetry.Group{
+		ID: id, Share: summary.TypeName == shard.TypeShare, State: summary.State, Members: summary.Members, Epoch: summary.Epoch,
+		Rebalances: slices.Clone(summary.Rebalances),
+	}
+	if withOffsets {
+		s.offsets.Sample(&g)
+	}
+	return g
+}
+
+// Describe implements census.GroupShard.
+func (r *runtimeShard) Describe(id string, withOffsets bool) (telemetry.Group, bool) {
+	return r.groups.describe(id, withOffsets), r.Shard.Lookup(id) != nil || r.Shard.Offsets.Has(id)
+}
+
+// Survey implements census.GroupShard.
+func (r *runtimeShard) Survey(sweep *component.Sweep, budget *component.Budget, visit func(string, string, int, record.Timestamp)) bool {
+	return sweep.Advance(&r.Shard.IDs, budget, func(id string) bool {
+		summary := r.Shard.LookupOrSimple(id).Summary()
+		activeAt := r.groups.offsets.LastCommit(id)
+		if n := len(summary.Rebalances); n > 0 {
+			activeAt = max(activeAt, record.Timestamp(summary.Rebalances[n-1].At))
+		}
+		visit(id, summary.State, summary.Members, activeAt)
+		return true
+	})
 }

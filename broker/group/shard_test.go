@@ -13,8 +13,7 @@ import (
 // fakeGroups is a further protocol, with the group g.
 type fakeGroups struct{ shard.Protocol }
 
-func (fakeGroups) AppendIDs(ids []string) []string { return append(ids, "g") }
-func (fakeGroups) Lookup(string) shard.Group       { return fakeGroup{} }
+func (fakeGroups) Lookup(string) shard.Group { return fakeGroup{} }
 
 type fakeGroup struct{ shard.Group }
 
@@ -25,6 +24,7 @@ func (fakeGroup) Summary() shard.Summary {
 func TestGroupOfAnotherTypeIsListedAndSampled(t *testing.T) {
 	s := New(DefaultConfig(), nil, metadata.Image{})
 	s.core.Protocols = append(s.core.Protocols, fakeGroups{})
+	s.core.IDs.Add("g")
 	var list kmsg.ListGroupsResponse
 	s.List(nil, []string{"fake"}, &list)
 	if len(list.Groups) != 1 || list.Groups[0].Group != "g" {

@@ -47,6 +47,7 @@ const (
 	DiskSlow           Kind = "disk-slow"
 	LoopStalling       Kind = "loop-stalling"
 	ConsumerLag        Kind = "consumer-lag"
+	AbandonedGroups    Kind = "abandoned-groups"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
 	LimitNear          Kind = "limit-near"
 	ManyProducerIDs    Kind = "many-producer-ids"
@@ -134,6 +135,7 @@ func DefaultRules() []Rule {
 		{Kind: DiskSlow, Notice: true, Threshold: 800, Unit: "percent of expected", Doc: "a disk is many times slower than usual"},
 		{Kind: LoopStalling, Notice: true, ForMs: minute, Doc: "steps of a node's event loop keep taking over 100 ms"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
+		{Kind: AbandonedGroups, Notice: true, ForMs: 5 * minute, Threshold: 10_000, Unit: "groups", Doc: "a node coordinates more groups without members than the threshold"},
 		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
 		{Kind: LimitNear, Notice: true, ForMs: minute, Threshold: 80, Unit: "percent", Doc: "the use of a limited resource has reached the threshold"},
 		{Kind: ManyProducerIDs, Notice: true, ForMs: 5 * minute, Threshold: 500_000, Unit: "ids", Doc: "a node's replicas remember more producer ids than the threshold"},

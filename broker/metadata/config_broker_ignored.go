@@ -4,7 +4,7 @@ import "slices"
 
 // Reasons that settings of several resource types share.
 const (
-	immediateDecisions = "Assignments and elections follow their cause without an interval or a threshold."
+	immediateDecisions = "Elections and the matching of patterns follow their cause without an interval or a threshold."
 	noThreadPools      = "Kafka's threads, queues and buffers have no counterpart; pawl.memory.max limits requests."
 	oneMessageFormat   = "As in Kafka 4, there is only one message format."
 	ownPeerTimeouts    = "Requests between nodes have pawl's own timeouts, retries and sizes."
@@ -66,9 +66,6 @@ var ignoredBrokerConfigs = slices.Concat(
 		{Name: "server.max.startup.time.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0), ReadOnly: true, Hidden: true},
 	}),
 	markInert(immediateDecisions, []*ConfigDef{
-		{Name: "group.consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0)},
-		{Name: "group.consumer.max.assignment.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(0), ReadOnly: true},
-		{Name: "group.consumer.min.assignment.interval.ms", Type: IntConfig, Default: "0", Check: atLeast(0), ReadOnly: true},
 		{Name: "group.consumer.regex.refresh.interval.ms", Type: IntConfig, Default: "600000", Check: atLeast(10000), ReadOnly: true, Hidden: true},
 		{Name: "leader.imbalance.per.broker.percentage", Type: IntConfig, Default: "10", ReadOnly: true, Hidden: true},
 		{Name: "unclean.leader.election.interval.ms", Type: LongConfig, Default: "300000", Check: atLeast(1), ReadOnly: true, Hidden: true},

@@ -1,7 +1,7 @@
 package metadata
 
 // brokerConfigs is every broker setting, sorted by name.
-var brokerConfigs = sortedConfigs(effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs, streamsBrokerConfigs, tieringBrokerConfigs)
+var brokerConfigs = sortedConfigs(assignmentIntervalConfigs(), effectiveBrokerConfigs, ignoredBrokerConfigs, shareCoordinatorConfigs, sharePartitionBrokerConfigs, streamsBrokerConfigs, tieringBrokerConfigs)
 
 // effectiveBrokerConfigs are the broker settings that take effect or are rejected. Names and types are
 // Kafka's, except for those that begin with "pawl.".
@@ -241,7 +241,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "pawl.log.level", Type: StringConfig, Default: "INFO", Check: checkLogLevel, ReadOnly: true,
 		Doc: "Initial level of the broker logger root: TRACE, DEBUG, INFO, WARN, ERROR or FATAL."},
 	{Name: "pawl.metrics.max.groups", Type: IntConfig, Default: "2000", Check: atLeast(0),
-		Doc: "Most groups for which a node exports individual series."},
+		Doc: "Most groups for which a node exports individual series. It prefers those with members, and then those that were active last."},
 	{Name: "pawl.metrics.max.offsets", Type: IntConfig, Default: "20000", Check: atLeast(0),
 		Doc: "Most committed offsets for which a node exports individual series."},
 	{Name: "pawl.metrics.max.partitions", Type: IntConfig, Default: "10000", Check: atLeast(0),

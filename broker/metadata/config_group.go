@@ -17,7 +17,7 @@ var groupConfigs = sortedConfigs(consumerGroupConfigs, shareMembershipConfigs, s
 var consumerGroupConfigs = []*ConfigDef{
 	{Name: "consumer.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0),
 		Inherits: inheritsFrom("group.consumer.assignment.interval.ms"),
-		Level:    LevelCompatibility, Inert: true, Doc: immediateDecisions},
+		Level:    LevelCompatibility, Doc: "Shortest time between two assignments of a KIP-848 group, in milliseconds. Members that join in between share the next one."},
 	{Name: "consumer.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.consumer.assignor.offload.enable"),
 		Level: LevelCompatibility, Inert: true, Hidden: true, Doc: noThreadPools},
 	{Name: "consumer.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1),
@@ -25,6 +25,20 @@ var consumerGroupConfigs = []*ConfigDef{
 		Level:    LevelCompatibility, Doc: "Heartbeat interval of a KIP-848 group, in milliseconds."},
 	{Name: "consumer.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: inheritsFrom("group.consumer.session.timeout.ms"),
 		Level: LevelCompatibility, Doc: "Session timeout of a KIP-848 group, in milliseconds. It applies from each member's next heartbeat."},
+}
+
+// assignmentIntervalConfigs returns the broker's default and bounds of each protocol's assignment interval (KIP-1263).
+func assignmentIntervalConfigs() (defs []*ConfigDef) {
+	for _, protocol := range []string{"consumer", "share", "streams"} {
+		name := protocol + ".assignment.interval.ms"
+		defs = append(defs,
+			&ConfigDef{Name: "group." + name, Type: IntConfig, Default: "1000", Check: atLeast(0), Doc: "Default of a group's " + name + "."},
+			&ConfigDef{Name: groupBoundConfig("max", name), Type: IntConfig, Default: "15000", Check: atLeast(0), ReadOnly: true,
+				Doc: "Upper bound on a group's " + name + "."},
+			&ConfigDef{Name: groupBoundConfig("min", name), Type: IntConfig, Default: "0", Check: atLeast(0), ReadOnly: true,
+				Doc: "Lower bound on a group's " + name + "."})
+	}
+	return defs
 }
 
 // GroupConfigs returns every group setting, sorted by name. It must not be modified.

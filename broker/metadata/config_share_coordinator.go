@@ -38,11 +38,6 @@ var shareCoordinatorConfigs = slices.Concat(
 		{Name: "share.coordinator.write.timeout.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), ReadOnly: true,
 			Doc: "Time that the share coordinator waits for a write to be replicated, in milliseconds."},
 	},
-	markInert(immediateDecisions, []*ConfigDef{
-		{Name: "group.share.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0)},
-		{Name: "group.share.max.assignment.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(0), ReadOnly: true},
-		{Name: "group.share.min.assignment.interval.ms", Type: IntConfig, Default: "0", Check: atLeast(0), ReadOnly: true},
-	}),
 	markInert(noThreadPools, []*ConfigDef{
 		{Name: "group.share.assignor.offload.enable", Type: BooleanConfig, Default: "true", Hidden: true},
 		{Name: "share.coordinator.cached.buffer.max.bytes", Type: IntConfig, Default: "1048588", Check: atLeast(524288)},
@@ -66,7 +61,7 @@ var shareCoordinatorConfigs = slices.Concat(
 // Clients may set them once the cluster has the feature level LevelQueues.
 var shareMembershipConfigs = []*ConfigDef{
 	{Name: "share.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.share.assignment.interval.ms"),
-		Level: LevelQueues, Inert: true, Doc: immediateDecisions},
+		Level: LevelQueues, Doc: "Shortest time between two assignments of a share group, in milliseconds. Members that join in between share the next one."},
 	{Name: "share.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.share.assignor.offload.enable"),
 		Level: LevelQueues, Inert: true, Hidden: true, Doc: noThreadPools},
 	{Name: "share.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: inheritsFrom("group.share.heartbeat.interval.ms"),

@@ -9,7 +9,8 @@ const noWarmupTasks = "Warm-up tasks are not assigned, as in Kafka 4.4."
 var streamsGroupConfigs = withStreamsDefaults([]*ConfigDef{
 	{Name: "streams.acceptable.recovery.lag", Type: LongConfig, Default: "10000", Check: atLeast(0), Hidden: true,
 		Doc: "Changelog lag, in records, at which members consider a task's state caught up. It is sent to them."},
-	{Name: "streams.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inert: true, Doc: immediateDecisions},
+	{Name: "streams.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0),
+		Doc: "Shortest time between two assignments of a streams group, in milliseconds. Members that join in between share the next one."},
 	{Name: "streams.assignor.name", Type: StringConfig, Default: "sticky", Check: oneOf("sticky"), Inherits: inheritsFrom("group.streams.assignors"),
 		Doc: "Task assignor of a streams group. Only sticky exists."},
 	{Name: "streams.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true, Doc: noThreadPools},
@@ -43,7 +44,6 @@ func withStreamsDefaults(defs []*ConfigDef) []*ConfigDef {
 var streamsBrokerConfigs = []*ConfigDef{
 	{Name: "group.streams.acceptable.recovery.lag", Type: LongConfig, Default: "10000", Check: atLeast(0), ReadOnly: true, Hidden: true,
 		Doc: "Default of a group's streams.acceptable.recovery.lag."},
-	{Name: "group.streams.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inert: true, Doc: immediateDecisions},
 	{Name: "group.streams.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true, Doc: noThreadPools},
 	{Name: "group.streams.assignors", Type: ListConfig, Default: "sticky", ReadOnly: true,
 		Check: oneOf("sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"),
@@ -52,7 +52,6 @@ var streamsBrokerConfigs = []*ConfigDef{
 		Doc: "Default of a group's streams.heartbeat.interval.ms."},
 	{Name: "group.streams.initial.rebalance.delay.ms", Type: IntConfig, Default: "3000", Check: atLeast(0), ReadOnly: true,
 		Doc: "Default of a group's streams.initial.rebalance.delay.ms."},
-	{Name: "group.streams.max.assignment.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(0), ReadOnly: true, Inert: true, Doc: immediateDecisions},
 	{Name: "group.streams.max.heartbeat.interval.ms", Type: IntConfig, Default: "15000", Check: atLeast(1), ReadOnly: true,
 		Doc: "Upper bound on a group's streams.heartbeat.interval.ms."},
 	{Name: "group.streams.max.session.timeout.ms", Type: IntConfig, Default: "60000", Check: atLeast(1), ReadOnly: true,
@@ -62,7 +61,6 @@ var streamsBrokerConfigs = []*ConfigDef{
 	{Name: "group.streams.max.standby.replicas", Type: IntConfig, Default: "2", Check: atLeast(0), ReadOnly: true,
 		Doc: "Upper bound on a group's streams.num.standby.replicas."},
 	{Name: "group.streams.max.warmup.replicas", Type: IntConfig, Default: "20", Check: atLeast(0), ReadOnly: true, Inert: true, Hidden: true, Doc: noWarmupTasks},
-	{Name: "group.streams.min.assignment.interval.ms", Type: IntConfig, Default: "0", Check: atLeast(0), ReadOnly: true, Inert: true, Doc: immediateDecisions},
 	{Name: "group.streams.min.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), ReadOnly: true,
 		Doc: "Lower bound on a group's streams.heartbeat.interval.ms."},
 	{Name: "group.streams.min.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), ReadOnly: true,

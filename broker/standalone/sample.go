@@ -9,16 +9,22 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 )
 
-// Sample takes the node's measurements on its event loop. It fails if ctx ends or the
-// node has stopped.
+// Sample takes the node's measurements on its event loop, in slices between which the node serves. It fails if ctx ends
+// or the node has stopped.
 func (b *Broker) Sample(ctx context.Context, detail telemetry.Detail) (telemetry.Sample, error) {
 	var s telemetry.Sample
-	err := b.host.Inspect(ctx, func() {
-		s = b.node.Sample(detail)
-		s.Host.LoopIdle, s.Host.Steps = b.host.IdleTime(), b.host.StepDurations()
-	})
-	if err != nil {
-		return telemetry.Sample{}, fmt.Errorf("sample node %d: %w", b.node.self, err)
+	var nextSlice func() (telemetry.Sample, bool)
+	for done := false; !done; {
+		err := b.host.Inspect(ctx, func() {
+			if nextSlice == nil {
+				nextSlice = b.node.SampleInSlices(detail)
+			}
+			s, done = nextSlice()
+			s.Host.LoopIdle, s.Host.Steps = b.host.IdleTime(), b.host.StepDurations()
+		})
+		if err != nil {
+			return telemetry.Sample{}, fmt.Errorf("sample node %d: %w", b.node.self, err)
+		}
 	}
 	s.Host.Syncs = b.syncs.snapshot()
 	s.Host.WrittenBytes = b.dirs.ioCounts().BytesWritten

@@ -22,6 +22,9 @@ const (
 	WithPartitions Detail = 1 // Sample.Topics and Sample.Partitions
 	WithGroups     Detail = 2 // Sample.Groups and Sample.ShareGroups
 	Full                  = WithPartitions | WithGroups
+	// WithActiveGroups is WithGroups within pawl.metrics.max.groups and pawl.metrics.max.offsets. It prefers groups with
+	// members, and then those that were active last.
+	WithActiveGroups Detail = 128
 )
 
 // Sample is the state of one node at one instant. Counters and histograms are
@@ -62,6 +65,7 @@ type Sample struct {
 	// group commits no offsets, so each offset is the share partition's start offset plus the number of finished
 	// records above it. The lag can then be computed as for a committed offset.
 	ShareGroups []Group
+	GroupCounts GroupCounts // set with Groups
 
 	Host Host // zero in the simulator
 }
@@ -307,6 +311,15 @@ type Group struct {
 	ExpiryMillis int64            // when its first offset expires, or 0
 	Offsets      []GroupOffset    // by topic name and partition
 	Rebalances   []wire.Rebalance // the latest ones
+}
+
+// GroupCounts counts what a node coordinates, including the groups that a Sample does not describe.
+type GroupCounts struct {
+	Total, WithoutMembers int
+	ByState               map[string]int
+	SharePartitions       int // with a start offset
+	// Prefix begins the ids of many of the groups without members, or is empty. Example is one of those ids.
+	Prefix, Example string
 }
 
 // GroupOffset is a committed offset.

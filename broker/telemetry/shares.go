@@ -17,7 +17,9 @@ type Shares struct {
 	// Counters of failed attempts.
 	DeadLetterFailures, StateWriteFailures, SessionsRejected int64
 
-	Blocked []BlockedDeadLetters // by group, topic id and partition
+	// ConsumingGroups are the sorted groups that have a share partition loaded, as they do while a consumer fetches it.
+	ConsumingGroups []string
+	Blocked         []BlockedDeadLetters // by group, topic id and partition
 }
 
 // BlockedDeadLetters describes a share partition whose dead letters cannot be written.

@@ -220,6 +220,14 @@ groups:
           summary: "Another copy of the cluster has used the object store, so objects are kept."
           description: "pawl cluster health has the next step."
 
+      - alert: PawlAbandonedGroups
+        expr: sum by (job) (pawl_health_problems{kind="abandoned-groups"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Groups without members accumulate."
+          description: "pawl cluster health names the pattern of their ids."
+
       - alert: PawlLimitNear
         expr: sum by (job) (pawl_health_problems{kind="limit-near"}) > 0
         for: 5m

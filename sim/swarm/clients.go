@@ -25,6 +25,8 @@ type Clients struct {
 	MembersStartOver int64
 	// Slowdown multiplies the pauses of the clients of transactions, share groups, cleanup and tiering.
 	Slowdown int64
+	// AssignmentMillis is the assignment interval of consumer, share and streams groups.
+	AssignmentMillis int64
 }
 
 func (c *Clients) fields() []field {
@@ -35,6 +37,7 @@ func (c *Clients) fields() []field {
 		{"shared_topics", &c.SharedTopics, 0, 1},
 		{"txn_eager", &c.EagerTransactions, 0, 1},
 		{"members_start_over", &c.MembersStartOver, 0, 1},
+		{"assignment_ms", &c.AssignmentMillis, 0, 15_000},
 		{"slowdown", &c.Slowdown, 0, 100},
 	}
 }
@@ -54,6 +57,7 @@ func (c *Config) drawClients(seed uint64) {
 		EagerTransactions:   1,
 	}
 	c.Clients.MembersStartOver = pick(kernel.Stream(seed, "swarm members start over"), 0, 1, 1, 1)
+	c.Clients.AssignmentMillis = pick(kernel.Stream(seed, "swarm assignment interval"), 0, 0, 30, 200, 1000)
 	if c.Access.Tenants > 0 {
 		c.Clients.Principals = 1
 	}

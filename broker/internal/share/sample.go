@@ -75,11 +75,15 @@ type Stats struct {
 // Sample summarizes the share partitions whose start offsets are known. It changes nothing.
 func (m *Manager) Sample(now clock.Instant) Sample {
 	sample := Sample{Sessions: len(m.sessions.byMember), Stats: m.stats}
+	deadLetterTopics := map[string]string{} // by group
 	//pawl:unordered the result is sorted below
 	for _, loaded := range m.partitions.byLog {
 		for _, p := range loaded {
 			if p.started() {
-				sample.Partitions = append(sample.Partitions, m.samplePartition(p, now))
+				if _, ok := deadLetterTopics[p.Group]; !ok {
+					deadLetterTopics[p.Group] = configValue(m.image.GroupConfigs(p.Group), deadLetterTopicConfig, "")
+				}
+				sample.Partitions = append(sample.Partitions, m.samplePartition(p, deadLetterTopics[p.Group], now))
 			}
 		}
 	}
@@ -90,7 +94,7 @@ func (m *Manager) Sample(now clock.Instant) Sample {
 	return sample
 }
 
-func (m *Manager) samplePartition(p *sharePartition, now clock.Instant) PartitionSample {
+func (m *Manager) samplePartition(p *sharePartition, deadLetterTopic string, now clock.Instant) PartitionSample {
 	// The window has each record's state. A record is archiving while it waits to be written to the dead-letter queue.
 	w := &p.window
 	log, _ := m.leaderLog(p) // an offline log counts as empty
@@ -98,7 +102,7 @@ func (m *Manager) samplePartition(p *sharePartition, now clock.Instant) Partitio
 	s := PartitionSample{
 		Group: p.Group, Topic: p.topic, TopicID: p.TopicID, Partition: p.Partition, LeaderEpoch: p.leaderEpoch, StateEpoch: p.store.stateEpoch,
 		StartOffset: w.start, Lag: counts[available] + counts[acquired] + counts[archiving], Acquired: counts[acquired],
-		PendingDeadLetters: counts[archiving], DeadLetterTopic: configValue(m.image.GroupConfigs(p.Group), deadLetterTopicConfig, ""),
+		PendingDeadLetters: counts[archiving], DeadLetterTopic: deadLetterTopic,
 	}
 	if d := p.deadLetters; d != nil && d.err != nil {
 		s.DeadLetterError, s.DeadLetterRemedy = d.explain()

@@ -243,7 +243,7 @@ func TestGroupConfigWarnsOfSettingsThatWillNotWork(t *testing.T) {
 		}
 		return errs
 	}
-	for _, key := range []string{"share.assignment.interval.ms", "streams.assignment.interval.ms", "streams.num.warmup.replicas"} {
+	for _, key := range []string{"share.assignor.offload.enable", "streams.num.warmup.replicas"} {
 		if got := warning(key + "=1"); !strings.Contains(got, key+" is a Kafka setting that has no effect") {
 			t.Errorf("%s: the warning is %q", key, got)
 		}

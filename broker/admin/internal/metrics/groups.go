@@ -26,17 +26,26 @@ func (p *progress) add(other progress) {
 	p.unknown = p.unknown || other.unknown
 }
 
-// writeGroups writes the metrics of the groups that this node coordinates. lags[i][j] belongs to
+// writeGroupCounts counts all groups that this node coordinates, and as omitted what the sample does not describe.
+func writeGroupCounts(w *writer, s *telemetry.Sample, limits *seriesLimits) {
+	counts := &s.GroupCounts
+	w.gauge("pawl_groups", "Groups that this node coordinates. Kafka: NumGroups, NumGroupsStable and so on.")
+	for _, state := range slices.Sorted(maps.Keys(counts.ByState)) {
+		w.writeInt(label("state", state), int64(counts.ByState[state]))
+	}
+	w.gauge("pawl_groups_without_members", "The part of pawl_groups that has no members.").writeInt("", int64(counts.WithoutMembers))
+	limits.groups.omitted += max(int64(counts.Total)-limits.groups.remaining, 0)
+	limits.offsets.omitted += max(int64(counts.SharePartitions)-limits.offsets.remaining, 0)
+}
+
+// writeGroups writes the metrics of individual groups. lags[i][j] belongs to
 // groups[i].Offsets[j]. An offset beyond pawl.metrics.max.offsets gets no series of its own, but still
 // counts in the totals.
 func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seriesLimits) {
 	var admitted rows[*telemetry.Group] // the groups within the limit, which get series of their own
 	var byPartition, byTopic, byGroup rows[progress]
-	states := map[string]int64{}
 	for i := range groups {
 		g := &groups[i]
-		// Every group is counted by state, even one that gets no series of its own.
-		states[g.State]++
 		if !limits.groups.tryAdmit() {
 			continue
 		}
@@ -69,10 +78,6 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 		}
 	}
 
-	w.gauge("pawl_groups", "Groups that this node coordinates. Kafka: NumGroups, NumGroupsStable and so on.")
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		w.writeInt(label("state", state), states[state])
-	}
 	admitted.write(w.gauge("kafka_consumergroup_members", "Members of a group."), func(g *telemetry.Group) int64 { return int64(g.Members) })
 	admitted.write(w.gauge("pawl_consumergroup_epoch", "Generation or group epoch, which each rebalance increases."),
 		func(g *telemetry.Group) int64 { return int64(g.Epoch) })

@@ -10,6 +10,7 @@ package metrics
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -76,7 +77,7 @@ func acceptsGzip(header string) bool {
 func (h *handler) scrape(ctx context.Context, w *writer) {
 	sampleCtx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
-	sample, err := h.broker.Sample(sampleCtx, telemetry.Full)
+	sample, err := h.broker.Sample(sampleCtx, telemetry.WithPartitions|telemetry.WithActiveGroups)
 	w.gauge("pawl_event_loop_responsive", "0 if the event loop did not respond within 3 s, which leaves most metrics out.").
 		writeInt("", boolToInt(err == nil))
 	w.gauge("pawl_ready", "1 if /ready succeeds.").writeInt("", boolToInt(h.broker.NotReady() == ""))
@@ -114,6 +115,9 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writePartitions(w, &sample, &limits.partitions)
 	logs := newLogClient(h.broker, &sample)
 	defer logs.close()
+	// The groups with members come first, so that the others do not use up pawl.metrics.max.offsets.
+	slices.SortStableFunc(sample.Groups, func(a, b telemetry.Group) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
+	writeGroupCounts(w, &sample, limits)
 	lags := h.lag.measure(ctx, slices.Concat(sample.Groups, sample.ShareGroups), sample.WallMillis, logs)
 	writeGroups(w, sample.Groups, lags, limits)
 	writeShareLag(w, sample.ShareGroups, lags[len(sample.Groups):], &limits.offsets)

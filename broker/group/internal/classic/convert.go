@@ -52,7 +52,7 @@ func (gs *Groups) create(id string, v *kmsg.GroupMetadataValue, at shard.Moment,
 		return err
 	}
 	g.serving = true
-	gs.ByID[id] = g
+	gs.Put(id, g)
 	for _, m := range g.members {
 		m.renewSession(at)
 	}

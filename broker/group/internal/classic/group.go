@@ -321,6 +321,6 @@ func (g *Group) removeIfUnused() {
 	isEmpty := g.state == stateEmpty && len(g.membersByID) == 0
 	isRecorded := g.hasRecord || g.recordWritten
 	if isEmpty && !isRecorded && g.groups.ByID[g.ID] == g {
-		delete(g.groups.ByID, g.ID)
+		g.groups.Remove(g.ID)
 	}
 }

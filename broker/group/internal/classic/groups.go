@@ -16,31 +16,35 @@ type Groups struct {
 
 // New returns the protocol's part of s.
 func New(s *shard.Shard) *Groups {
-	return &Groups{Table: shard.NewTable[*Group](), shard: s}
+	return &Groups{Table: shard.NewTable[*Group](s), shard: s}
 }
 
-// Start starts serving the groups after their log has been replayed. It starts the members' sessions, and a
-// rebalance where the recorded generation cannot continue. It also starts the periodic timer that deletes groups
-// without members and offsets.
-func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
-	for _, g := range gs.Sorted {
-		g.serving = true
-		for _, m := range g.members {
-			m.renewSession(at)
-		}
-		if g.state == stateEmpty {
-			g.restoreEmptySince(at) // the retention of its offsets runs from then
-		}
-		if g.downgraded {
-			g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
-		} else if len(g.members) > gs.shard.Config.MaxSize {
-			g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
-		}
-		g.leaderActsAsFollower = g.leader != nil && g.leader.InstanceID != nil
-		g.checkForNewPartitions(at, out)
+// StartGroup starts serving a group after its log has been replayed. It starts the members' sessions, and a
+// rebalance where the recorded generation cannot continue.
+func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+	g := gs.ByID[id]
+	if g == nil {
+		return
 	}
-	gs.shard.ExpireEmptyGroups(gs, at)
+	g.serving = true
+	at.Budget.Spend(len(g.members))
+	for _, m := range g.members {
+		m.renewSession(at)
+	}
+	if g.state == stateEmpty {
+		g.restoreEmptySince(at) // the retention of its offsets runs from then
+	}
+	if g.downgraded {
+		g.prepareRebalance(rebalanceCause{reason: "group downgraded from the consumer protocol"}, at, out)
+	} else if len(g.members) > gs.shard.Config.MaxSize {
+		g.prepareRebalance(rebalanceCause{reason: "group exceeds group.max.size"}, at, out)
+	}
+	g.leaderActsAsFollower = g.leader != nil && g.leader.InstanceID != nil
+	g.checkForNewPartitions(at, out)
 }
+
+// Start starts the periodic timer that deletes groups without members and offsets.
+func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 	for id, g := range gs.Sorted {

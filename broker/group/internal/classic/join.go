@@ -119,7 +119,7 @@ func (g *Group) Join(req JoinRequest, out *shard.Out) {
 		if empty := g.Shard.Lookup(g.ID); empty != nil && empty != shard.Group(g) {
 			empty.Tombstone(out)
 		}
-		g.groups.ByID[g.ID] = g
+		g.groups.Put(g.ID, g)
 		g.joinWithoutID(req, out)
 	case m != nil && m.pending && req.InstanceID == nil:
 		// The client joins again with the id that MEMBER_ID_REQUIRED gave it.

@@ -1,8 +1,6 @@
 package classic
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
@@ -14,16 +12,9 @@ import (
 // new partitions stay unassigned until some other rebalance (KAFKA-13435, KIP-814). Here the
 // coordinator starts the rebalance instead.
 
-// ImageChanged checks the groups whose leader acts as a follower, if delta adds any partition.
-func (gs *Groups) ImageChanged(oldImage metadata.Image, delta metadata.Delta, at shard.Moment, out *shard.Out) {
-	added := slices.ContainsFunc(delta.Partitions, func(p *metadata.Partition) bool {
-		_, existed := oldImage.Partition(p.Topic, p.Index)
-		return !existed
-	})
-	if !added {
-		return
-	}
-	for _, g := range gs.Sorted {
+// TopicsChanged implements shard.TopicWatcher.
+func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
+	if g := gs.ByID[id]; g != nil {
 		g.checkForNewPartitions(at, out)
 	}
 }
@@ -32,6 +23,7 @@ func (gs *Groups) ImageChanged(oldImage metadata.Image, delta metadata.Delta, at
 // that it leads.
 func (g *Group) checkForNewPartitions(at shard.Moment, out *shard.Out) {
 	if g.leaderActsAsFollower {
+		at.Budget.Spend(len(g.members))
 		g.rebalanceIfUnassigned(at, out)
 	}
 }

@@ -49,7 +49,7 @@ func (gs *Groups) remove(id string) {
 			m.removed = true
 		}
 	}
-	delete(gs.ByID, id)
+	gs.Remove(id)
 }
 
 func (*Groups) OwnsKind(kind uint16) bool { return kind == format.ClassicGroup }
@@ -74,7 +74,7 @@ func (gs *Groups) Replay(r shard.Record, _ record.Timestamp) error {
 		if err != nil {
 			return err
 		}
-		gs.ByID[k.Group] = g
+		gs.Put(k.Group, g)
 	} else {
 		if assert.Slow && (g.state == stateStable || g.state == stateEmpty) {
 			g.checkMatchesRecord(value)

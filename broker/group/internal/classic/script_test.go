@@ -214,8 +214,10 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		w.print(&b, &out)
 	case "offsets": // of a group, as if it had committed some
 		w.shard.Offsets.(fakeOffsets).ids[arg(t, d, "group", "g")] = true
+		w.shard.IDs.Add(arg(t, d, "group", "g"))
 	case "no-offsets":
 		delete(w.shard.Offsets.(fakeOffsets).ids, arg(t, d, "group", "g"))
+		w.shard.ReleaseID(arg(t, d, "group", "g"))
 	case "commit":
 		instance, ok := maybe(t, d, "instance")
 		if !ok {

@@ -24,7 +24,3 @@ type fakeOffsets struct {
 }
 
 func (f fakeOffsets) Has(id string) bool { return f.ids[id] || f.Offsets.Has(id) }
-
-func (f fakeOffsets) AppendIDs(ids []string) []string {
-	return shard.AppendKeys(f.Offsets.AppendIDs(ids), f.ids)
-}

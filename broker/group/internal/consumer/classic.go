@@ -258,6 +258,7 @@ func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest,
 		err = wire.ErrInconsistentProtocol
 	case body.Protocol != nil && *body.Protocol != m.classic.protocols[0].Name:
 		err = wire.ErrInconsistentProtocol
+	case m.Epoch == g.targetEpoch && g.awaitsInterval(at): // rejoining would not get it a newer assignment
 	case g.epoch > m.Epoch && m.State != reconcile.Unrevoked:
 		// A member that must revoke partitions is exempt: it needs its assignment to do so, and
 		// then rejoins.
@@ -309,12 +310,11 @@ func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 // subscribedTopicsChanged reports whether the subscribed topics differ from those of the group epoch. If they do
 // not, it clears topicsStale. m is any member.
 func (g *group) subscribedTopicsChanged(m *member, at shard.Moment) bool {
+	g.noteImageChanges()
 	if g.topicsStale {
 		u := g.newMemberUpdate(at, nil)
 		u.setMember(m, m.id)
-		if topics := u.subscribedTopics(); topics.hash() == g.topicsHash {
-			g.topicsStale, g.partitionCounts = false, topics.partitionCounts()
-		}
+		g.topicsStale = u.subscribedTopics().hash() != g.topicsHash
 	}
 	return g.topicsStale
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/session"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/validate"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -59,11 +58,11 @@ type group struct {
 	numClassicMembers int                      // the number of members that use the classic protocol
 
 	// Transient state, which is lost when the coordinator moves.
-	sessions         *session.Table[revocation]
-	topicsStale      bool                       // topicsHash may be out of date
-	regexesStale     bool                       // resolvedRegexes may be out of date
-	nextRegexRefresh clock.Instant              // the earliest time to resolve them again
-	partitionCounts  map[metadata.TopicID]int32 // of the topics in topicsHash
+	sessions                   *session.Table[revocation]
+	topicsStale                bool          // topicsHash may be out of date
+	regexesStale               bool          // resolvedRegexes may be out of date
+	nextRegexRefresh           clock.Instant // the earliest time to resolve them again
+	topicsVersion, aclsVersion uint64        // the shard's, as of the last noteImageChanges
 }
 
 // member is a member of a consumer group. It is immutable once it is in the group: replay

@@ -22,7 +22,7 @@ type Groups struct {
 
 // New returns the protocol's part of s.
 func New(s *shard.Shard, classics *classic.Groups) *Groups {
-	return &Groups{Table: shard.NewTable[*group](), shard: s, classics: classics}
+	return &Groups{Table: shard.NewTable[*group](s), shard: s, classics: classics}
 }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
@@ -35,46 +35,17 @@ func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 	return h.AddInt(int64(groups))
 }
 
-func (gs *Groups) ImageChanged(oldImage metadata.Image, delta metadata.Delta, _ shard.Moment, _ *shard.Out) {
-	if gs.shard.Image.ACLs() != oldImage.ACLs() {
-		gs.aclsChanged()
+// noteImageChanges marks what the metadata changes since its last call may affect, so that the current request recomputes
+// it. It does not look closer, because a needless check is cheap.
+func (g *group) noteImageChanges() {
+	s := g.Shard
+	if g.topicsVersion != s.TopicsVersion {
+		g.topicsStale, g.regexesStale = true, true
 	}
-	gs.topicsChanged(gs.shard.Image, delta)
-}
-
-// topicsChanged marks the consumer groups that a metadata change may affect, so that each recomputes what is
-// necessary at its next heartbeat. topicsStale means that the subscribed topics or their partition counts may
-// have changed, and regexesStale that a regular expression may match different topics.
-func (gs *Groups) topicsChanged(image metadata.Image, delta metadata.Delta) {
-	createdOrDeleted := len(delta.Created)+len(delta.Deleted)+len(delta.Renamed) > 0
-	// changed has the topics with a new or changed partition. It may list a topic more than once.
-	var changed []metadata.TopicID
-	for _, p := range delta.Partitions {
-		if n := len(changed); n == 0 || changed[n-1] != p.Topic {
-			changed = append(changed, p.Topic)
-		}
+	if g.aclsVersion != s.ACLsVersion && len(g.resolvedRegexes) > 0 { // the ACLs decide which topics an expression may match
+		g.regexesStale = true
 	}
-	for _, topic := range delta.Renamed {
-		changed = append(changed, topic.ID)
-	}
-	if !createdOrDeleted && len(changed) == 0 {
-		return
-	}
-	for _, g := range gs.ByID { //pawl:unordered each entry is updated independently
-		// A created or deleted topic marks a group without a closer look, because a needless check is cheap.
-		if createdOrDeleted {
-			g.topicsStale, g.regexesStale = true, true
-			continue
-		}
-		// Otherwise only a change in the partition count of a subscribed topic matters. partitionCounts has
-		// the counts as of the group's last check.
-		for _, id := range changed {
-			if n, counted := g.partitionCounts[id]; counted && !g.topicsStale {
-				topic, ok := image.LiveTopicByID(id)
-				g.topicsStale = !ok || topic.Partitions != n
-			}
-		}
-	}
+	g.topicsVersion, g.aclsVersion = s.TopicsVersion, s.ACLsVersion
 }
 
 func (g *group) Summary() shard.Summary {
@@ -105,6 +76,8 @@ func (g *group) MemberEpoch(id string) (epoch int32, isClassic, ok bool) {
 	return 0, false, false
 }
 
+func (g *group) MissedTarget(id string) bool { return g.membersByID[id].MissedTarget(g.targetEpoch) }
+
 var _ offsets.OwnerTracker = (*group)(nil)
 
 func (g *group) StaleOwner(id string, claimed int32) offsets.PartitionOwner {
@@ -126,42 +99,47 @@ func (m *member) OwnedSince(epoch int32, topic metadata.TopicID, index int32) bo
 	return ok && since <= epoch
 }
 
-// Start runs when a new coordinator has replayed its partition of __consumer_offsets. It repairs the consumer groups
-// (KIP-848) that the log has left inconsistent, and starts their members' sessions.
-func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
-	for id, g := range gs.Sorted {
-		conflicting := g.reindex()
-		// A conversion between a classic group and a consumer group may have left records of both. Keep the consumer
-		// group if it has members, and otherwise the classic group.
-		if old := gs.classics.ByID[id]; old != nil {
-			g.Log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
-			if !g.HasMembers() {
-				g.Tombstone(out)
-				continue
-			}
-			old.Tombstone(out)
-		}
-		g.tombstoneUnused(out)
-		if len(conflicting) > 0 {
-			g.Log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
-			g.fenceMembers(conflicting, at, out)
-		}
-		for _, m := range g.members {
-			g.renewDeadlines(m, at)
-		}
-		// The retention of an empty group's offsets counts from its last epoch record, which the last
-		// member's departure wrote. If that time is unknown, it counts from now.
-		if !g.HasMembers() && g.epochTimestamp > 0 {
-			gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
-		}
-		// Topics may have changed since the records were written, so the next heartbeat checks them.
-		g.topicsStale, g.regexesStale = true, true
-		if g.numClassicMembers > 0 {
-			g.scheduleDowngrade(at)
-		}
+// StartGroup runs when a new coordinator has replayed its partition of __consumer_offsets. It repairs a consumer group
+// (KIP-848) that the log has left inconsistent, and starts its members' sessions.
+func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+	g := gs.ByID[id]
+	if g == nil {
+		return
 	}
-	gs.shard.ExpireEmptyGroups(gs, at)
+	conflicting := g.reindex()
+	at.Budget.Spend(len(g.members) + len(g.owners)/8)
+	// A conversion between a classic group and a consumer group may have left records of both. Keep the consumer
+	// group if it has members, and otherwise the classic group.
+	if old := gs.classics.ByID[id]; old != nil {
+		g.Log(out, slog.LevelWarn, "removing duplicate of a group recorded as both classic and consumer")
+		if !g.HasMembers() {
+			g.Tombstone(out)
+			return
+		}
+		old.Tombstone(out)
+	}
+	g.tombstoneUnused(out)
+	if len(conflicting) > 0 {
+		g.Log(out, slog.LevelError, "fencing members that share a partition or instance id", slog.Int("members", len(conflicting)))
+		g.fenceMembers(conflicting, at, out)
+	}
+	for _, m := range g.members {
+		g.renewDeadlines(m, at)
+	}
+	// The retention of an empty group's offsets counts from its last epoch record, which the last
+	// member's departure wrote. If that time is unknown, it counts from now.
+	if !g.HasMembers() && g.epochTimestamp > 0 {
+		gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
+	}
+	// Topics may have changed since the records were written, so the next heartbeat checks them.
+	g.topicsStale, g.regexesStale = true, true
+	if g.numClassicMembers > 0 {
+		g.scheduleDowngrade(at)
+	}
 }
+
+// Start starts the periodic timer that deletes groups without members and offsets.
+func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 // reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the
 // members that still share a partition or an instance id: none, unless the log lost records.

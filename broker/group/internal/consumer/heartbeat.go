@@ -53,6 +53,7 @@ func (gs *Groups) tryNoOpHeartbeat(
 		return false
 	}
 	// The group must not be due for a check of its topics or regular expressions, or for a new target assignment.
+	g.noteImageChanges()
 	if g.topicsStale || g.regexesStale || g.epoch != g.targetEpoch {
 		return false
 	}
@@ -177,7 +178,7 @@ func isFullRequest(body *kmsg.ConsumerGroupHeartbeatRequest) bool {
 func (u *memberUpdate) applyTransient(c wire.Caller) {
 	g := u.group
 	u.addToRebalanceHistory()
-	u.group.groups.ByID[g.ID] = g
+	u.group.groups.Put(g.ID, g)
 	// The join may have converted a classic group, whose members need sessions in this one.
 	if old := u.group.groups.classics.ByID[g.ID]; old != nil && old.Summary().Members > 0 {
 		g.completeUpgrade(old, u.at, u.out)

@@ -248,7 +248,7 @@ func (w *consumerWorld) exists(p partset.Partition) bool {
 // checkTargetAssignment is LegalTargetAssignment: each partition has one owner, which
 // subscribes to it.
 func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *group) {
-	if g.epoch != g.targetEpoch || g.topicsStale || g.regexesStale || len(g.members) == 0 {
+	if g.epoch != g.targetEpoch || g.topicsStale || g.regexesStale || g.topicsVersion != g.Shard.TopicsVersion || len(g.members) == 0 {
 		return
 	}
 	turn := g.newMemberUpdate(m.w.At(), &shard.Out{})
@@ -290,6 +290,7 @@ func checkConsumerModel(t *testing.T, mixed bool) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := shard.DefaultConfig()
 		cfg.InitialDelay, cfg.Retention = 0, time.Minute
+		cfg.AssignmentInterval = shardtest.Every(time.Duration(rapid.IntRange(0, 1).Draw(t, "assignment interval")) * time.Second)
 		m := &consumerMachine{w: newConsumerWorld(t, cfg), t: t, mixed: mixed}
 		m.w.Topic("t", 3)
 		if mixed && rapid.Bool().Draw(t, "starts as a classic group") {

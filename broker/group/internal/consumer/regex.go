@@ -114,13 +114,3 @@ func (u *memberUpdate) refreshRegexes() (changed bool) {
 	}
 	return changed
 }
-
-// aclsChanged marks the resolved expressions of all groups as stale, because the ACLs decide which topics
-// an expression may match.
-func (gs *Groups) aclsChanged() {
-	for _, g := range gs.ByID { //pawl:unordered each group is marked alone
-		if len(g.resolvedRegexes) > 0 {
-			g.regexesStale = true
-		}
-	}
-}

@@ -31,7 +31,7 @@ func (gs *Groups) Replay(r shard.Record, timestamp record.Timestamp) error {
 		g.applyTombstone(k)
 		hasRecords := g.hasEpochRecord || g.hasTargetEpochRecord || len(g.members) > 0 || len(g.targetAssignments) > 0 || len(g.resolvedRegexes) > 0
 		if !hasRecords {
-			delete(gs.ByID, k.Group)
+			gs.Remove(k.Group)
 		}
 		return nil
 	}
@@ -46,7 +46,7 @@ func (gs *Groups) Replay(r shard.Record, timestamp record.Timestamp) error {
 		g.epochTimestamp = timestamp
 	}
 	g.exists = true
-	gs.ByID[k.Group] = g
+	gs.Put(k.Group, g)
 	return nil
 }
 

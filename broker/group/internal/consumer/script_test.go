@@ -151,6 +151,9 @@ func (w *consumerWorld) command(d *datadriven.TestData) string {
 		w.Config.ConsumerMigration = w.arg(d, "migration", w.Config.ConsumerMigration)
 		w.Config.ConsumerAllowed = w.arg(d, "consumer", "on") == "on"
 		w.Config.InitialDelay = time.Duration(w.number(d, "initial-delay", int(w.Config.InitialDelay.Milliseconds()))) * time.Millisecond
+		if d.HasArg("assignment-interval") {
+			w.Config.AssignmentInterval = shardtest.Every(time.Duration(w.number(d, "assignment-interval", 0)) * time.Millisecond)
+		}
 		w.Shard.Config = w.Config
 	case "topic":
 		w.Topic(w.arg(d, "name", "t"), int32(w.number(d, "partitions", 1)))

@@ -111,14 +111,6 @@ func (st *subscribedTopics) hash() int64 {
 	return int64(h)
 }
 
-func (st *subscribedTopics) partitionCounts() map[metadata.TopicID]int32 {
-	counts := make(map[metadata.TopicID]int32, len(st.topics))
-	for _, topic := range st.topics {
-		counts[topic.ID] = topic.Partitions
-	}
-	return counts
-}
-
 // regexTopics returns the sorted topics that match m's regular expression after the update.
 func (u *memberUpdate) regexTopics(m *member) []string {
 	if resolved := u.lookupRegex(m.regex); m.regex != "" && resolved != nil {

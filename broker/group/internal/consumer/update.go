@@ -48,6 +48,7 @@ type memberUpdate struct {
 }
 
 func (g *group) newMemberUpdate(at shard.Moment, out *shard.Out) *memberUpdate {
+	g.noteImageChanges()
 	return &memberUpdate{shard: g.Shard, group: g, at: at, out: out, groupEpoch: g.epoch, targetEpoch: g.targetEpoch}
 }
 
@@ -102,7 +103,7 @@ func (u *memberUpdate) generateRecords(owned []kmsg.ConsumerGroupHeartbeatReques
 	if force || g.topicsStale {
 		u.bumpGroupEpoch(force)
 	}
-	if u.targetEpoch < u.groupEpoch {
+	if u.targetEpoch < u.groupEpoch && u.mayAssign() {
 		u.computeTarget()
 	} else {
 		u.memberTarget = g.targetAssignments[u.previousMemberID()]
@@ -113,6 +114,30 @@ func (u *memberUpdate) generateRecords(owned []kmsg.ConsumerGroupHeartbeatReques
 		g.Write(format.ConsumerProgress, u.member.id, u.member.encodeCurrentAssignment(), u.out)
 	}
 	return nil
+}
+
+// mayAssign reports whether the update may compute a target assignment. A lone member does not wait for its first
+// partitions, and no member waits to lose a topic that it drops.
+func (u *memberUpdate) mayAssign() bool {
+	g := u.group
+	target := g.targetAssignments[u.previousMemberID()]
+	isAlone := len(g.members) == 0 || len(g.members) == 1 && u.oldMember != nil
+	return isAlone && len(target) == 0 || u.dropsTopicOf(target) || !g.awaitsInterval(u.at)
+}
+
+// dropsTopicOf reports whether the update ends the member's subscription to a topic of target. Kafka revokes such a topic
+// within the member's epoch, but that epoch would then still validate a late commit of its offsets.
+func (u *memberUpdate) dropsTopicOf(target assignor.Assignment) bool {
+	old := u.oldMember
+	if old == nil || old.regex == u.member.regex && slices.Equal(old.topicNames, u.member.topicNames) {
+		return false
+	}
+	return slices.ContainsFunc(target, func(t assignor.TopicPartitions) bool { return !u.subscribes(t.Topic) })
+}
+
+// awaitsInterval reports whether the group's last target assignment is too recent for another.
+func (g *group) awaitsInterval(at shard.Moment) bool {
+	return at.Now < g.Pace.Due(&g.Base, "consumer.assignment.interval.ms")
 }
 
 func (m *member) sameMetadata(other *member) bool {
@@ -196,7 +221,6 @@ func (u *memberUpdate) bumpGroupEpoch(force bool) {
 	topics := u.subscribedTopics()
 	hash := topics.hash()
 	u.group.topicsStale = false
-	u.group.partitionCounts = topics.partitionCounts()
 	if !force && hash == u.group.topicsHash {
 		return
 	}
@@ -256,6 +280,7 @@ func (u *memberUpdate) computeTarget() {
 		}
 	}
 	u.targetEpoch = u.groupEpoch
+	g.Pace.Assigned(u.at)
 	g.Write(format.ConsumerTargetEpoch, "", format.EncodeEpochValue(u.targetEpoch), u.out)
 	g.Log(u.out, slog.LevelInfo, "rebalancing group", slog.Int("epoch", int(u.groupEpoch)), slog.Int("members", len(topics.members)),
 		slog.String("assignor", name), slog.String("member", u.member.id))

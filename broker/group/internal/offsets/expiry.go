@@ -2,10 +2,10 @@ package offsets
 
 import (
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -24,21 +24,28 @@ func (s *Store) OffsetStats() OffsetStats { return s.cleanup.stats }
 type offsetCleanup struct {
 	stats OffsetStats
 
-	deletedTopics map[string]struct{} // names of deleted topics that may still have offsets
-	scanAll       bool                // check all topics, since any may have been deleted before the load
+	orphans component.Sweep
+	// sweeping is what the current pass of orphans looks for, and queued what the next will.
+	sweeping, queued deletedTopics
 
 	copyHolds map[metadata.TopicID]copyHold // of the topics with copied offsets
 
-	moveBlocked bool // an offset of a renamed topic waits for a transaction
-	moveDue     bool // a timer will call moveOffsets
+	moves    component.Sweep // moves the offsets of renamed topics
+	movesDue []string        // the groups whose offsets a timer will move, because a transaction has ended
 }
 
-// cleanupResumeDelay is the pause before a cleanup continues after reaching its size limit.
-const cleanupResumeDelay = time.Millisecond
+// deletedTopics describes the deleted topics that may still have offsets.
+type deletedTopics struct {
+	names map[string]bool
+	any   bool // check all topics, since any may have been deleted before the load
+}
+
+// minCheckInterval is the shortest pause between two checks for expired offsets.
+const minCheckInterval = time.Millisecond
 
 // MarkEmpty records that a group's last member left at the given time, from which the retention of its
 // offsets counts. During a load it is called with the time in the group's records. If they have none,
-// Start calls it with the time of the load.
+// StartGroup calls it with the time of the load.
 func (s *Store) MarkEmpty(group string, at shard.Moment) {
 	if o := s.byGroup[group]; o != nil {
 		o.emptySince = at.Time()
@@ -48,20 +55,33 @@ func (s *Store) MarkEmpty(group string, at shard.Moment) {
 	}
 }
 
+// StartGroup derives the transient times of a loaded group.
+func (s *Store) StartGroup(id string, at shard.Moment, _ *shard.Out) {
+	o := s.byGroup[id]
+	if o == nil {
+		return
+	}
+	if g := s.shard.Lookup(id); o.emptySince == 0 && g != nil && !g.HasMembers() {
+		s.MarkEmpty(id, at)
+	}
+	o.lastCommit = 0 // it must not depend on records that compaction may remove
+	for i := range o.blocks {
+		for j := range o.blocks[i].partitions {
+			o.lastCommit = max(o.lastCommit, o.blocks[i].partitions[j].commitTime)
+		}
+	}
+	at.Budget.Spend(o.scanItems())
+}
+
 // Start deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
 // check.
 func (s *Store) Start(at shard.Moment, out *shard.Out) {
-	for id, o := range s.byGroup { //pawl:unordered each entry is updated independently
-		if g := s.shard.Lookup(id); o.emptySince == 0 && g != nil && !g.HasMembers() {
-			s.MarkEmpty(id, at)
-		}
-	}
-	s.cleanup.scanAll = true
-	s.deleteOrphans(at, out)
+	s.cleanup.queued.any = true
+	s.startOrphanSweep(at, out)
 	if s.shard.Image.FeatureLevel() >= metadata.LevelSafeguards {
-		out.AfterReplay(s.moveOffsets, at)
+		s.startMoves(at, out)
 	}
-	s.shard.Timers.Add(at.Now.Add(max(s.shard.Config.RetentionCheck, cleanupResumeDelay)), expiryCheck{s})
+	s.scheduleExpiry(at)
 }
 
 // topicsDeleted starts to delete the offsets of the topics that d deletes.
@@ -69,40 +89,52 @@ func (s *Store) topicsDeleted(d metadata.Delta, at shard.Moment, out *shard.Out)
 	if len(d.Deleted) == 0 {
 		return
 	}
-	if s.cleanup.deletedTopics == nil {
-		s.cleanup.deletedTopics = map[string]struct{}{}
+	queued := &s.cleanup.queued
+	if queued.names == nil {
+		queued.names = map[string]bool{}
 	}
 	for _, t := range d.Deleted {
-		s.cleanup.deletedTopics[t.Name] = struct{}{}
+		queued.names[t.Name] = true
 		// Offsets that have been in the trash may have another key.
-		s.cleanup.scanAll = s.cleanup.scanAll || t.InTrash()
+		queued.any = queued.any || t.InTrash()
 	}
-	s.deleteOrphans(at, out)
+	s.startOrphanSweep(at, out)
 }
 
-// orphanCheck is the timer that continues an unfinished deleteOrphans.
+func (s *Store) startOrphanSweep(at shard.Moment, out *shard.Out) {
+	if c := &s.cleanup; c.orphans.Request() {
+		c.sweeping, c.queued = c.queued, deletedTopics{}
+		s.deleteOrphans(at, out)
+	}
+}
+
+// orphanCheck is the timer that continues deleteOrphans.
 type orphanCheck struct{ store *Store }
 
-func (check orphanCheck) Fire(at shard.Moment, out *shard.Out) { check.store.deleteOrphans(at, out) }
-
-// deleteOrphans tombstones the offsets of deleted topics. If they exceed the size limit of one call, it
-// schedules an orphanCheck to continue.
-func (s *Store) deleteOrphans(at shard.Moment, out *shard.Out) {
-	deleted, done := s.tombstoneOffsets(out, s.findOrphans)
-	s.cleanup.stats.Orphaned += uint64(deleted.offsets)
-	if !done {
-		s.shard.Timers.Add(at.Now.Add(cleanupResumeDelay), orphanCheck{s})
+func (check orphanCheck) Fire(at shard.Moment, out *shard.Out) {
+	if len(out.Records) > 0 { // one of them may move an offset to the key of an orphan
+		check.store.shard.Timers.Add(at.NextSlice(), check)
 		return
 	}
-	s.cleanup.deletedTopics, s.cleanup.scanAll = nil, false
+	check.store.deleteOrphans(at, out)
+}
+
+// deleteOrphans tombstones the next slice of the offsets of deleted topics.
+func (s *Store) deleteOrphans(at shard.Moment, out *shard.Out) {
+	c := &s.cleanup
+	var deleted deletionCounts
+	if ended := s.tombstoneSlice(&c.orphans, orphanCheck{s}, s.findOrphans, &deleted, at, out); ended {
+		c.sweeping, c.queued = c.queued, deletedTopics{}
+	}
+	c.stats.Orphaned += uint64(deleted.offsets)
 }
 
 // findOrphans is the offsetFinder for the offsets of deleted topics.
 func (s *Store) findOrphans(_ string, offsets *groupOffsets, remove offsetVisitor) {
 	for i := range offsets.blocks {
 		block := &offsets.blocks[i]
-		_, nameDeleted := s.cleanup.deletedTopics[block.topic]
-		if !nameDeleted && !s.cleanup.scanAll {
+		nameDeleted := s.cleanup.sweeping.names[block.topic]
+		if !nameDeleted && !s.cleanup.sweeping.any {
 			continue
 		}
 		for j := range block.partitions {
@@ -131,16 +163,38 @@ func (s *Store) isOrphan(name string, nameDeleted bool, c *committedOffset) bool
 	return s.shard.Image.Deleted(c.topicID)
 }
 
-// expiryCheck is the periodic timer that deletes expired offsets.
-type expiryCheck struct{ store *Store }
+func (s *Store) scheduleExpiry(at shard.Moment) {
+	s.shard.Timers.Add(at.Now.Add(max(s.shard.Config.RetentionCheck, minCheckInterval)), &expiryCheck{store: s})
+}
 
-func (check expiryCheck) Fire(at shard.Moment, out *shard.Out) {
+// expiryCheck is the timer of one check for expired offsets. Its first pass is for holdCopies, and the second deletes.
+type expiryCheck struct {
+	store    *Store
+	sweep    component.Sweep
+	renewed  renewals // collected by the first pass
+	deleting bool     // the second pass has begun
+	deleted  deletionCounts
+}
+
+func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 	s := check.store
-	if s.shard.PostponeIfClockUnverified(expiryCheck{s}, at) {
+	if s.shard.PostponeIfClockUnverified(check, at) {
 		return
 	}
-	s.holdCopies(at.Time())
-	deleted, done := s.tombstoneOffsets(out, func(id string, offsets *groupOffsets, remove offsetVisitor) {
+	if s.Moving() { // an offset that has yet to be parked must not expire
+		s.shard.Timers.Add(at.Now.Add(minCheckInterval), check)
+		return
+	}
+	if !check.deleting {
+		if ended := s.findRenewals(check, at, out); !ended {
+			return
+		}
+		s.holdCopies(check.renewed, at.Time())
+		check.deleting = true
+	}
+	deleted := &check.deleted
+	before := deleted.offsets
+	ended := s.tombstoneSlice(&check.sweep, check, func(id string, offsets *groupOffsets, remove offsetVisitor) {
 		// The group became empty while the wall time was unverified, so its retention starts now.
 		if offsets.emptySince == neverExpires {
 			offsets.emptySince = at.Time()
@@ -151,20 +205,18 @@ func (check expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 			}
 			return remove(block, offset)
 		})
-	})
+	}, deleted, at, out)
+	s.cleanup.stats.Expired += uint64(deleted.offsets - before)
+	if !ended {
+		return
+	}
 	if deleted.offsets > 0 {
-		s.cleanup.stats.Expired += uint64(deleted.offsets)
 		out.Lines = append(out.Lines, shard.Line{Level: slog.LevelInfo, Text: "committed offsets expired", Attrs: []slog.Attr{
 			slog.Int("offsets", deleted.offsets), slog.Int("groups", deleted.groups), slog.String("group", deleted.firstGroup),
 		}})
 	}
-	wait := max(s.shard.Config.RetentionCheck, cleanupResumeDelay)
-	if done {
-		s.shard.Shrink(out)
-	} else {
-		wait = cleanupResumeDelay
-	}
-	s.shard.Timers.Add(at.Now.Add(wait), expiryCheck{s})
+	s.shard.Shrink(out)
+	s.scheduleExpiry(at)
 }
 
 // firstExpiry returns when a group's first offset expires if nothing changes, or neverExpires.
@@ -227,10 +279,10 @@ func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 	}
 }
 
-// deletionCounts counts the tombstones of one call of tombstoneOffsets.
+// deletionCounts counts the tombstones of a pass.
 type deletionCounts struct {
-	offsets, groups int
-	firstGroup      string // the lowest id of the affected groups
+	offsets, groups       int
+	firstGroup, lastGroup string // the lowest and highest id of the affected groups
 }
 
 // offsetFinder passes to remove each offset of one group that is to be deleted, until remove returns false.
@@ -238,44 +290,39 @@ type offsetFinder func(group string, offsets *groupOffsets, remove offsetVisitor
 
 type offsetVisitor func(block *offsetBlock, offset *committedOffset) (more bool)
 
-// tombstoneOffsets appends tombstones for the offsets that find selects, ordered by group, topic and
-// partition. It calls find up to twice for each group.
+// tombstoneSlice runs the next slice of a sweep that appends tombstones for the offsets that find selects, ordered by
+// group, topic and partition. It reports whether the pass has ended.
 //
-// At half a batch, tombstoneOffsets stops and reports that it is not done: the deletion need not be atomic,
-// and other operations need room too.
-func (s *Store) tombstoneOffsets(out *shard.Out, find offsetFinder) (deleted deletionCounts, done bool) {
-	// First find the groups with anything to delete, so that only their ids need sorting.
-	var ids []string
-	for id, offsets := range s.byGroup { //pawl:unordered sorted below
-		find(id, offsets, func(*offsetBlock, *committedOffset) bool {
-			ids = append(ids, id)
-			return false
-		})
-	}
-	if len(ids) == 0 {
-		return deletionCounts{}, true
-	}
-	slices.Sort(ids)
-	deleted.firstGroup = ids[0]
+// The slice also ends at half a batch: the deletion need not be atomic, and other operations need room too.
+func (s *Store) tombstoneSlice(
+	sweep *component.Sweep, resume shard.Timer, find offsetFinder, deleted *deletionCounts, at shard.Moment, out *shard.Out,
+) (ended bool) {
 	size := shard.BatchOverhead
-	for _, id := range ids {
-		before := deleted.offsets
-		find(id, s.byGroup[id], func(block *offsetBlock, offset *committedOffset) bool {
-			r := shard.Record{Key: encodeOffsetKey(offsetKey{id, block.topic, offset.partition})}
-			size += shard.SizeInBatch(r)
-			if size > s.shard.Config.MaxRecordBytes/2 && deleted.offsets > 0 {
-				return false
-			}
-			deleted.offsets++
-			out.Records = append(out.Records, r)
-			return true
-		})
-		if deleted.offsets > before {
-			deleted.groups++
+	var group string
+	finished := true
+	remove := func(block *offsetBlock, offset *committedOffset) bool {
+		r := shard.Record{Key: encodeOffsetKey(offsetKey{group, block.topic, offset.partition})}
+		if size > shard.BatchOverhead && size+shard.SizeInBatch(r) > s.shard.Config.MaxRecordBytes/2 {
+			finished = false
+			return false
 		}
-		if size > s.shard.Config.MaxRecordBytes/2 {
-			return deleted, false
+		size += shard.SizeInBatch(r)
+		out.Records = append(out.Records, r)
+		if deleted.offsets == 0 {
+			deleted.firstGroup = group
 		}
+		if deleted.offsets == 0 || deleted.lastGroup != group {
+			deleted.groups, deleted.lastGroup = deleted.groups+1, group
+		}
+		deleted.offsets++
+		return true
 	}
-	return deleted, true
+	return s.shard.Sweep(sweep, resume, at, out, func(id string) bool {
+		if offsets := s.byGroup[id]; offsets != nil {
+			group = id
+			find(id, offsets, remove)
+			at.Budget.Spend(offsets.scanItems())
+		}
+		return finished
+	})
 }

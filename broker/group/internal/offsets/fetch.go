@@ -41,6 +41,9 @@ func (s *Store) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFet
 	resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(body.Groups))
 	for i := range body.Groups {
 		resp.Groups[i] = s.fetchOffsets(body, &body.Groups[i])
+		for _, t := range resp.Groups[i].Topics {
+			at.Budget.Spend(1 + len(t.Partitions)/4)
+		}
 	}
 	out.Reply(c, resp)
 }

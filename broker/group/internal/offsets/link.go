@@ -3,6 +3,7 @@ package offsets
 import (
 	"fmt"
 
+	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -32,19 +33,34 @@ type copyHold struct {
 	writable bool             // the topic was not a read-only mirror at the last expiry check
 }
 
-// holdCopies restarts the retention of a mirror's copied offsets if its link has stopped renewing them, as when the source
-// is lost. They then last a whole period after a failover. The holds are transient, so after a load every topic gets one.
-func (s *Store) holdCopies(now record.Timestamp) {
-	renewed := map[metadata.TopicID]record.Timestamp{}
-	for _, o := range s.byGroup { //pawl:unordered takes a maximum
+// renewals has the time at which a link last copied an offset of each topic.
+type renewals map[metadata.TopicID]record.Timestamp
+
+// findRenewals runs the next slice of the first pass of a check.
+func (s *Store) findRenewals(check *expiryCheck, at shard.Moment, out *shard.Out) (ended bool) {
+	if check.renewed == nil {
+		check.renewed = renewals{}
+	}
+	return s.shard.Sweep(&check.sweep, check, at, out, func(id string) bool {
+		o := s.byGroup[id]
+		if o == nil {
+			return true
+		}
 		for i := range o.blocks {
 			for j := range o.blocks[i].partitions {
 				if c := &o.blocks[i].partitions[j]; c.expireTime == copiedByLink {
-					renewed[c.topicID] = max(renewed[c.topicID], c.commitTime)
+					check.renewed[c.topicID] = max(check.renewed[c.topicID], c.commitTime)
 				}
 			}
 		}
-	}
+		at.Budget.Spend(o.scanItems())
+		return true
+	})
+}
+
+// holdCopies restarts the retention of a mirror's copied offsets if its link has stopped renewing them, as when the source
+// is lost. They then last a whole period after a failover. The holds are transient, so after a load every topic gets one.
+func (s *Store) holdCopies(renewed renewals, now record.Timestamp) {
 	holds := make(map[metadata.TopicID]copyHold, len(renewed))
 	for id, at := range renewed { //pawl:unordered each entry is independent
 		hold := s.cleanup.copyHolds[id]

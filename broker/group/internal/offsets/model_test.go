@@ -376,9 +376,12 @@ func TestOffsetsAreAMap(t *testing.T) {
 		}
 		m.pass(time.Second, &shard.Out{})
 		clear(m.groups) // fake groups never expire
+		for _, id := range m.shard.GroupIDs() {
+			m.shard.ReleaseID(id) // nor do they release their ids
+		}
 		shardtest.CheckEmpty(t, newShard, m.shard, m.history)
-		if topics := storeOf(m.shard).cleanup.deletedTopics; len(topics) > 0 {
-			t.Fatalf("the store retains the deleted topics %v", topics)
+		if c := storeOf(m.shard).cleanup; len(c.sweeping.names)+len(c.queued.names) > 0 {
+			t.Fatalf("the store retains the deleted topics %v and %v", c.sweeping, c.queued)
 		}
 	})
 }

@@ -88,7 +88,7 @@ func BenchmarkExpiryCheckOf100kOffsets(b *testing.B) {
 	}
 	for b.Loop() {
 		s.Timers = clock.Deadlines[shard.Timer]{}
-		expiryCheck{storeOf(s)}.Fire(shard.Moment{Wall: 8}, &shard.Out{})
+		(&expiryCheck{store: storeOf(s)}).Fire(shard.Moment{Wall: 8}, &shard.Out{})
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *Store) endTransaction(producerID record.ProducerID, commit bool) {
 			continue // deleted by a tombstone
 		}
 		pending := offsets.pending[tp]
-		s.pendingOffsetEnded(k.topic, pending[i].topicID)
+		s.pendingOffsetEnded(k, pending[i].topicID)
 		if commit && !pending[i].superseded {
 			s.putOffset(k, pending[i].committedOffset)
 			// The offsets of other open transactions that precede this one in the log can no longer take
@@ -117,7 +117,7 @@ func (s *Store) removePending(k offsetKey) {
 	}
 	o.pending = nil
 	if len(o.blocks) == 0 { // no committed offsets either
-		delete(s.byGroup, k.group)
+		s.removeGroup(k.group)
 	}
 }
 

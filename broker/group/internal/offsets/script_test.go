@@ -171,15 +171,13 @@ func (t fakeGroups) Lookup(id string) shard.Group {
 	return nil
 }
 
-func (t fakeGroups) AppendIDs(ids []string) []string { return shard.AppendKeys(ids, t) }
-func (fakeGroups) Start(shard.Moment, *shard.Out)    {}
-func (fakeGroups) AddToHash(h shard.Hash) shard.Hash { return h }
-func (fakeGroups) Shrink(*shard.Out)                 {}
+func (fakeGroups) StartGroup(string, shard.Moment, *shard.Out) {}
+func (fakeGroups) Start(shard.Moment, *shard.Out)              {}
+func (fakeGroups) AddToHash(h shard.Hash) shard.Hash           { return h }
+func (fakeGroups) Shrink(*shard.Out)                           {}
 
 func (fakeGroups) OwnsKind(uint16) bool                        { return false }
 func (fakeGroups) Replay(shard.Record, record.Timestamp) error { return format.ErrUnknownRecord }
-
-func (fakeGroups) ImageChanged(metadata.Image, metadata.Delta, shard.Moment, *shard.Out) {}
 
 // fakeGroup is a group with members at one generation.
 type fakeGroup struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -19,6 +20,7 @@ type Store struct {
 	// pendingTxns lists the keys that each open transaction has written.
 	pendingTxns map[record.ProducerID][]offsetKey
 	cleanup     offsetCleanup
+	peakGroups  int // for component.ShrinkMap
 }
 
 // New returns an empty store for sh.
@@ -26,14 +28,12 @@ func New(sh *shard.Shard) *Store {
 	return &Store{shard: sh, byGroup: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{}}
 }
 
-func (s *Store) AppendIDs(ids []string) []string { return shard.AppendKeys(ids, s.byGroup) }
+func (s *Store) Shrink(*shard.Out) { s.byGroup = component.ShrinkMap(s.byGroup, &s.peakGroups) }
 
-func (s *Store) Shrink(*shard.Out) { s.byGroup = shard.CopyToFit(s.byGroup) }
-
-func (s *Store) ImageChanged(_ metadata.Image, delta metadata.Delta, at shard.Moment, out *shard.Out) {
+func (s *Store) ImageChanged(delta metadata.Delta, at shard.Moment, out *shard.Out) {
 	s.topicsDeleted(delta, at, out)
 	if len(delta.Renamed) > 0 {
-		out.AfterReplay(s.moveOffsets, at)
+		s.startMoves(at, out)
 	}
 }
 
@@ -45,7 +45,9 @@ type groupOffsets struct {
 	// is 0 if the shard knows of no such time. If the node could not trust its wall clock at that moment,
 	// it is the maximum timestamp (neverExpires) until an expiry check sets it. It is transient, so
 	// the state hash (Shard.Sum) ignores it.
-	emptySince record.Timestamp
+	emptySince  record.Timestamp
+	lastCommit  record.Timestamp // the highest commit time since the group was started; transient
+	moveBlocked bool             // an offset of a renamed topic waits for a transaction; transient
 
 	// pending holds the offsets of open transactions, in log order (KIP-447).
 	pending map[topicPartition][]pendingOffset
@@ -116,15 +118,40 @@ func (s *Store) getOrCreateOffsets(group string) *groupOffsets {
 	o := s.byGroup[group]
 	if o == nil {
 		o = &groupOffsets{}
-		s.byGroup[strings.Clone(group)] = o
+		group = strings.Clone(group)
+		s.byGroup[group] = o
+		s.shard.IDs.Add(group)
 	}
 	return o
+}
+
+func (s *Store) removeGroup(group string) {
+	delete(s.byGroup, group)
+	s.shard.ReleaseID(group)
+}
+
+// LastCommit returns when a group last committed an offset, or 0.
+func (s *Store) LastCommit(group string) record.Timestamp {
+	if o := s.byGroup[group]; o != nil {
+		return o.lastCommit
+	}
+	return 0
+}
+
+// scanItems returns what it costs the budget to read all the offsets.
+func (o *groupOffsets) scanItems() (items int) {
+	const offsetsPerItem = 8
+	for i := range o.blocks {
+		items += len(o.blocks[i].partitions) / offsetsPerItem
+	}
+	return items + len(o.blocks)/2
 }
 
 // putOffset stores c as the committed offset of k. It copies those strings of k that it retains, since they
 // may share memory with a record.
 func (s *Store) putOffset(k offsetKey, c committedOffset) {
 	o := s.getOrCreateOffsets(k.group)
+	o.lastCommit = max(o.lastCommit, c.commitTime)
 	i, ok := o.find(k.topic, k.partition)
 	if !ok {
 		var name string
@@ -164,7 +191,7 @@ func (s *Store) removeOffset(k offsetKey) {
 		o.blocks = shard.DeleteAndShrink(o.blocks, i)
 	}
 	if len(o.blocks) == 0 && len(o.pending) == 0 {
-		delete(s.byGroup, k.group)
+		s.removeGroup(k.group)
 	}
 }
 

@@ -11,11 +11,57 @@ import (
 // parked under a key that has only its id, and an undelete moves them to the name that it then has. Offsets never move
 // straight from one name to another, so two topics can swap names.
 
-// moveOffsets moves the offsets of renamed topics, before the shard handles another request.
-func (s *Store) moveOffsets(at shard.Moment, out *shard.Out) {
-	s.cleanup.moveBlocked = false
-	s.moveOffsetsTo(s.parkingName, out)
-	out.AfterReplay(func(_ shard.Moment, out *shard.Out) { s.moveOffsetsTo(s.undeletedName, out) }, at)
+// startMoves moves the offsets of renamed topics, in slices. Meanwhile, the shard calls Move before it serves a group.
+func (s *Store) startMoves(at shard.Moment, out *shard.Out) {
+	if s.cleanup.moves.Request() {
+		out.AfterReplay(s.moveSlice, at)
+	}
+}
+
+func (s *Store) moveSlice(at shard.Moment, out *shard.Out) {
+	var visited []string
+	s.shard.Sweep(&s.cleanup.moves, shard.Operation(s.moveSlice), at, out, func(id string) bool {
+		if o := s.byGroup[id]; o != nil {
+			visited = append(visited, id)
+			s.park(id, out)
+			at.Budget.Spend(2 * o.scanItems())
+			for i := range o.blocks {
+				if metadata.IsTrashName(o.blocks[i].topic) { // unpark may write a copy and a tombstone for each
+					at.Budget.Spend(2 * shard.ItemsPerRecord * len(o.blocks[i].partitions))
+				}
+			}
+		}
+		return true
+	})
+	out.AfterReplay(func(_ shard.Moment, out *shard.Out) { s.unpark(visited, out) }, at)
+}
+
+// Moving implements shard.Offsets.
+func (s *Store) Moving() bool { return s.cleanup.moves.Running() }
+
+// Move implements shard.Offsets.
+func (s *Store) Move(group string, then shard.Operation, at shard.Moment, out *shard.Out) {
+	s.park(group, out)
+	out.AfterReplay(func(at shard.Moment, out *shard.Out) {
+		s.unpark([]string{group}, out)
+		out.AfterReplay(then, at)
+	}, at)
+}
+
+func (s *Store) park(group string, out *shard.Out) {
+	if o := s.byGroup[group]; o != nil {
+		o.moveBlocked = false
+		s.moveOffsetsTo(s.parkingName, group, out)
+	}
+}
+
+// unpark must follow the replay of the records of park.
+func (s *Store) unpark(groups []string, out *shard.Out) {
+	for _, group := range groups {
+		if s.Has(group) {
+			s.moveOffsetsTo(s.undeletedName, group, out)
+		}
+	}
 }
 
 // parkingName returns where to park an offset that is stored under a name that its topic no longer has, or "".
@@ -47,47 +93,43 @@ func (s *Store) isParked(stored string, id metadata.TopicID) bool {
 
 // moveOffsetsTo moves each offset for which destination returns a name. The copy precedes the tombstone, so the next
 // coordinator can finish a move. A key with a pending commit is left alone, since either record would cancel that.
-func (s *Store) moveOffsetsTo(destination func(stored string, id metadata.TopicID) string, out *shard.Out) {
-	records := map[string][]shard.Record{}
-	var groups []string
-	for group, offsets := range s.byGroup { //pawl:unordered sorted below
-		for _, block := range offsets.blocks {
-			for i := range block.partitions {
-				c := &block.partitions[i]
-				to := destination(block.topic, c.topicID)
-				if to == "" {
-					continue
-				}
-				if offsets.hasPendingOffset(block.topic, c.partition) || offsets.hasPendingOffset(to, c.partition) {
-					s.cleanup.moveBlocked = true
-					continue
-				}
-				// A commit since the undelete is newer than the parked offset.
-				if other := offsets.get(to, c.partition); other == nil || other.topicID != c.topicID || metadata.IsTrashName(to) {
-					records[group] = append(records[group], shard.Record{Key: encodeOffsetKey(offsetKey{group, to, c.partition}), Value: encodeOffset(c)})
-				}
-				records[group] = append(records[group], shard.Record{Key: encodeOffsetKey(offsetKey{group, block.topic, c.partition})})
+func (s *Store) moveOffsetsTo(destination func(stored string, id metadata.TopicID) string, group string, out *shard.Out) {
+	offsets := s.byGroup[group]
+	for _, block := range offsets.blocks {
+		var to string
+		for i := range block.partitions {
+			c := &block.partitions[i]
+			if i == 0 || c.topicID != block.partitions[i-1].topicID {
+				to = destination(block.topic, c.topicID)
 			}
+			if to == "" {
+				continue
+			}
+			if offsets.hasPendingOffset(block.topic, c.partition) || offsets.hasPendingOffset(to, c.partition) {
+				offsets.moveBlocked = true
+				continue
+			}
+			// A commit since the undelete is newer than the parked offset.
+			if other := offsets.get(to, c.partition); other == nil || other.topicID != c.topicID || metadata.IsTrashName(to) {
+				out.Records = append(out.Records, shard.Record{Key: encodeOffsetKey(offsetKey{group, to, c.partition}), Value: encodeOffset(c)})
+			}
+			out.Records = append(out.Records, shard.Record{Key: encodeOffsetKey(offsetKey{group, block.topic, c.partition})})
 		}
-		if records[group] != nil {
-			groups = append(groups, group)
-		}
-	}
-	slices.Sort(groups)
-	for _, group := range groups {
-		out.Records = append(out.Records, records[group]...)
 	}
 }
 
-// pendingOffsetEnded schedules the moves that may have waited for a transactional commit under the name stored.
-func (s *Store) pendingOffsetEnded(stored string, id metadata.TopicID) {
-	if s.shard.Loaded && !s.cleanup.moveDue && (s.cleanup.moveBlocked || s.parkingName(stored, id) != "") {
-		s.cleanup.moveDue = true
-		s.shard.Timers.Add(0, shard.Operation(func(at shard.Moment, out *shard.Out) {
-			s.cleanup.moveDue = false
-			s.moveOffsets(at, out)
-		}))
+// pendingOffsetEnded schedules the moves that may have waited for a transactional commit of k.
+func (s *Store) pendingOffsetEnded(k offsetKey, id metadata.TopicID) {
+	c := &s.cleanup
+	mayMove := s.byGroup[k.group].moveBlocked || s.parkingName(k.topic, id) != ""
+	if !s.shard.Loaded || !mayMove || slices.Contains(c.movesDue, k.group) {
+		return
 	}
+	c.movesDue = append(c.movesDue, k.group)
+	s.shard.Timers.Add(0, shard.Operation(func(at shard.Moment, out *shard.Out) {
+		c.movesDue = c.movesDue[1:] // these timers fire in the order of the list
+		s.Move(k.group, func(shard.Moment, *shard.Out) {}, at, out)
+	}))
 }
 
 // isMoving reports whether the offset of t's partition waits for a transaction that committed it under a former name.

@@ -64,6 +64,11 @@ type Diff[A any] struct {
 // Reconciled reports whether m has its whole target assignment of an epoch.
 func (m Member[A]) Reconciled(epoch int32) bool { return m.State == Stable && m.Epoch == epoch }
 
+// MissedTarget reports whether m has had nothing since it joined, at an epoch before that of the current target.
+func (m Member[A]) MissedTarget(epoch int32) bool {
+	return m.Epoch < epoch && m.PreviousEpoch == 0 && m.State == Stable && m.Assigned.Empty()
+}
+
 // Equal reports whether all fields of m and o are equal.
 func (m Member[A]) Equal(o Member[A]) bool {
 	return m.Epoch == o.Epoch && m.PreviousEpoch == o.PreviousEpoch && m.State == o.State &&

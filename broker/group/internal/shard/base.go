@@ -14,6 +14,7 @@ type Base struct {
 	Shard      *Shard
 	ID         string
 	Rebalances []wire.Rebalance // the most recent, oldest first; transient
+	Pace       AssignmentPace   // not of classic groups
 }
 
 // Write appends a record of the group. name is empty for a key without one, and a nil value is a tombstone.

@@ -28,6 +28,9 @@ type Config struct {
 
 	// Broker bounds the settings that a group may override.
 	Broker metadata.BrokerConfig
+	// AssignmentInterval returns the current value of group.consumer.assignment.interval.ms or one of its siblings, which
+	// are dynamic. If it is nil, they are 0.
+	AssignmentInterval func(setting string) time.Duration
 
 	// MayDescribe, if set, limits the topics that a member's regular expression matches.
 	MayDescribe func(client wire.RequestContext, topic string) bool

@@ -2,11 +2,11 @@ package shard
 
 import (
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -52,6 +52,7 @@ func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGr
 		result.Group, result.ErrorCode, result.ErrorMessage = id, wire.Code(err), wire.Message(err)
 		resp.Groups = append(resp.Groups, result)
 	}
+	at.Budget.Spend(ItemsPerRecord * len(out.Records))
 	out.Reply(c, resp)
 }
 
@@ -77,30 +78,33 @@ type DeferredDeleter interface {
 
 // ExpireEmptyGroups starts the periodic deletion of p's groups that have neither members nor offsets.
 func (s *Shard) ExpireEmptyGroups(p Protocol, at Moment) {
-	s.Timers.Add(at.Now.Add(max(s.Config.RetentionCheck, time.Second)), emptyGroupCheck{s, p})
+	s.Timers.Add(at.Now.Add(max(s.Config.RetentionCheck, time.Second)), &emptyGroupCheck{shard: s, protocol: p})
 }
 
 type emptyGroupCheck struct {
 	shard    *Shard
 	protocol Protocol
+	sweep    component.Sweep
 }
 
-func (check emptyGroupCheck) Fire(at Moment, out *Out) {
+func (check *emptyGroupCheck) Fire(at Moment, out *Out) {
 	s, p := check.shard, check.protocol
 	if s.PostponeIfClockUnverified(check, at) {
 		return
 	}
-	ids := slices.DeleteFunc(p.AppendIDs(nil), func(id string) bool {
-		return p.Lookup(id).HasMembers() || s.Offsets.Has(id)
-	})
-	slices.Sort(ids)
-	for _, id := range ids {
+	ended := s.Sweep(&check.sweep, check, at, out, func(id string) bool {
+		g := p.Lookup(id)
+		if g == nil || g.HasMembers() || s.Offsets.Has(id) {
+			return true
+		}
 		// Leave room in the batch for the records of other timers.
 		if len(out.Records) > MaxExpiryRecords || BatchBytes(out.Records) > s.Config.MaxRecordBytes/2 {
-			s.Timers.Add(at.Now.Add(time.Second), check)
-			return
+			return false
 		}
-		p.Lookup(id).Tombstone(out)
+		g.Tombstone(out)
+		return true
+	})
+	if ended {
+		s.ExpireEmptyGroups(p, at)
 	}
-	s.ExpireEmptyGroups(p, at)
 }

@@ -28,7 +28,14 @@ func Register[P any, Req kmsg.Request, Resp kmsg.Response](
 	h := handler{
 		route: &route,
 		serve: func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
-			serve(PartOf[P](s), c, r, r.Body.(Req), at, out)
+			req := r.Body.(Req)
+			if route.Key == nil || !s.Offsets.Moving() {
+				serve(PartOf[P](s), c, r, req, at, out)
+				return
+			}
+			// The request must not find the group's offsets under the former name of a topic.
+			group, _ := route.Key(req)
+			s.Offsets.Move(group, func(at Moment, out *Out) { serve(PartOf[P](s), c, r, req, at, out) }, at, out)
 		},
 	}
 	//pawl:allow global only init functions register handlers

@@ -6,14 +6,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/group/internal/format"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
+type listResponse = kmsg.ListGroupsResponse
+
 func init() {
 	Register((*Shard).listShard, coordination.Routing[*kmsg.ListGroupsRequest, *kmsg.ListGroupsResponse]{
 		All:   listGroups,
+		Merge: func(whole, part *listResponse) { whole.Groups = append(whole.Groups, part.Groups...) },
 		Index: func(r *kmsg.ListGroupsRequest) (int32, bool) { return backupwire.ShardOf(&r.UnknownTags) },
 	})
 }
@@ -26,31 +31,42 @@ func (s *Shard) listShard(c wire.Caller, _ *wire.Request, req *kmsg.ListGroupsRe
 }
 
 // listGroups handles ListGroups, for all shards of this node.
-func listGroups(shards []coordination.Shard, req *kmsg.ListGroupsRequest, _ coordination.Moment) *kmsg.ListGroupsResponse {
-	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
-	for _, s := range shards {
-		Of(s).List(req.StatesFilter, req.TypesFilter, resp)
+func listGroups(req *kmsg.ListGroupsRequest, _ Moment) (*listResponse, coordination.Lister[*listResponse]) {
+	filter := newListFilter(req.StatesFilter, req.TypesFilter)
+	return req.ResponseKind().(*listResponse), func(s coordination.Shard, sweep *component.Sweep, budget *component.Budget, part *listResponse) bool {
+		return Of(s).listSlice(filter, sweep, budget, part)
 	}
-	return resp
 }
 
 // List appends the groups that match both filters to resp (KIP-518, KIP-848).
-func (s *Shard) List(states, types []string, resp *kmsg.ListGroupsResponse) {
-	states, types = lowerCase(states), lowerCase(types)
-	for i := range states { // Kafka does not trim types
-		states[i] = strings.TrimSpace(states[i])
-	}
-	for _, id := range s.GroupIDs() {
+func (s *Shard) List(states, types []string, resp *listResponse) {
+	s.listSlice(newListFilter(states, types), new(component.Sweep), nil, resp)
+}
+
+func (s *Shard) listSlice(filter listFilter, sweep *component.Sweep, budget *component.Budget, resp *listResponse) (ended bool) {
+	return sweep.Advance(&s.IDs, budget, func(id string) bool {
 		summary := s.LookupOrSimple(id).Summary()
 		entry := kmsg.NewListGroupsResponseGroup()
 		entry.Group = id
 		entry.GroupType = summary.TypeName
 		entry.GroupState = summary.State
 		entry.ProtocolType = summary.ProtocolType
-		if matchesFilter(states, entry.GroupState) && matchesFilter(types, entry.GroupType) {
+		if matchesFilter(filter.states, entry.GroupState) && matchesFilter(filter.types, entry.GroupType) {
 			resp.Groups = append(resp.Groups, entry)
 		}
+		return true
+	})
+}
+
+// listFilter has the states and types that a request asks for, in lower case.
+type listFilter struct{ states, types []string }
+
+func newListFilter(states, types []string) listFilter {
+	states = lowerCase(states)
+	for i := range states { // Kafka does not trim types
+		states[i] = strings.TrimSpace(states[i])
 	}
+	return listFilter{format.SortedUnique(states), format.SortedUnique(lowerCase(types))}
 }
 
 func lowerCase(words []string) []string {
@@ -62,5 +78,9 @@ func lowerCase(words []string) []string {
 }
 
 func matchesFilter(filter []string, value string) bool {
-	return len(filter) == 0 || slices.Contains(filter, strings.ToLower(value))
+	if len(filter) == 0 {
+		return true
+	}
+	_, ok := slices.BinarySearch(filter, strings.ToLower(value))
+	return ok
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -13,12 +14,10 @@ type Part interface {
 	// Replay applies a record to the state of its own key only, because compaction may have removed the records
 	// around it. A group or member exists while any of its keys has a value. timestamp is 0 if unknown.
 	Replay(r Record, timestamp record.Timestamp) error
-	// Start starts sessions and periodic timers, once the log has been replayed.
+	// StartGroup repairs a group and starts its sessions, once the log has been replayed. The part may lack the id.
+	StartGroup(id string, at Moment, out *Out)
+	// Start starts the periodic timers, after all calls of StartGroup.
 	Start(at Moment, out *Out)
-	// ImageChanged is called after delta has changed the shard's image from oldImage.
-	ImageChanged(oldImage metadata.Image, delta metadata.Delta, at Moment, out *Out)
-	// AppendIDs appends the ids of all groups, in any order.
-	AppendIDs(ids []string) []string
 	// AddToHash adds the durable state to h.
 	AddToHash(h Hash) Hash
 	// Shrink releases what is no longer used. It follows each complete check for expired offsets.
@@ -34,10 +33,22 @@ type Protocol interface {
 	Lookup(id string) Group
 }
 
+// TopicWatcher is a Protocol whose groups act on a change of Shard.TopicsVersion without waiting for a request.
+type TopicWatcher interface {
+	// TopicsChanged is called for every id of the shard, in slices.
+	TopicsChanged(id string, at Moment, out *Out)
+}
+
 // Offsets holds the committed and pending offsets of all groups. Package offsets implements it.
 type Offsets interface {
 	Part
 	ReplayTransactional(producerID record.ProducerID, control bool, r Record) error
+	// ImageChanged is called after delta has changed the shard's image.
+	ImageChanged(delta metadata.Delta, at Moment, out *Out)
+	// Moving reports whether some offsets may be stored under the former name of their topic. Move corrects those of one
+	// group, and then runs an operation.
+	Moving() bool
+	Move(group string, then Operation, at Moment, out *Out)
 	Has(group string) bool
 	MarkEmpty(group string, at Moment)
 	TombstoneAll(group string, out *Out)
@@ -54,9 +65,27 @@ func PartOf[P any](s *Shard) P {
 }
 
 // Table maps ids to groups. A protocol embeds it for the methods that need nothing else.
-type Table[G Group] struct{ ByID map[string]G }
+type Table[G Group] struct {
+	ByID  map[string]G // changed only by Put and Remove
+	shard *Shard
+	peak  int // for component.ShrinkMap
+}
 
-func NewTable[G Group]() Table[G] { return Table[G]{map[string]G{}} }
+func NewTable[G Group](s *Shard) Table[G] { return Table[G]{ByID: map[string]G{}, shard: s} }
+
+// Put adds or replaces a group.
+func (t *Table[G]) Put(id string, g G) {
+	if _, ok := t.ByID[id]; !ok {
+		t.shard.IDs.Add(id)
+	}
+	t.ByID[id] = g
+}
+
+// Remove removes a group, if the table has it.
+func (t *Table[G]) Remove(id string) {
+	delete(t.ByID, id)
+	t.shard.ReleaseID(id)
+}
 
 func (t *Table[G]) Lookup(id string) Group {
 	if g, ok := t.ByID[id]; ok {
@@ -74,15 +103,4 @@ func (t *Table[G]) Sorted(yield func(string, G) bool) {
 	}
 }
 
-func (t *Table[G]) AppendIDs(ids []string) []string { return AppendKeys(ids, t.ByID) }
-
-func (t *Table[G]) Shrink(*Out) { t.ByID = CopyToFit(t.ByID) }
-
-// AppendKeys appends the keys of m, in any order.
-func AppendKeys[V any](keys []string, m map[string]V) []string {
-	keys = slices.Grow(keys, len(m))
-	for key := range m { //pawl:unordered the caller sorts them
-		keys = append(keys, key)
-	}
-	return keys
-}
+func (t *Table[G]) Shrink(*Out) { t.ByID = component.ShrinkMap(t.ByID, &t.peak) }

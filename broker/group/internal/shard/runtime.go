@@ -47,13 +47,15 @@ func (r *Runtime) Replay(e coordination.Entry) error {
 }
 
 func (r *Runtime) Start(image metadata.Image, at coordination.Moment, effects *coordination.Effects) {
-	if len(r.Shard.GroupIDs()) > 0 { // a coordinator confirms only the members that are in the log
+	if r.Shard.IDs.Len() > 0 { // a coordinator confirms only the members that are in the log
 		r.Shard.formerLeaseEnd = at.Now.Add(leaseGrace)
 	}
 	r.Shard.SetImage(image, metadata.Delta{}, at, &r.out)
 	r.Shard.Start(at, &r.out)
 	r.flush(effects)
 }
+
+func (r *Runtime) Starting() bool { return r.Shard.Starting() }
 
 func (r *Runtime) Handle(c wire.Caller, req *wire.Request, at coordination.Moment, effects *coordination.Effects) {
 	r.Shard.Handle(c, req, at, &r.out)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -34,6 +33,14 @@ type Shard struct {
 	// convert its group are replayed.
 	Protocols []Protocol
 	Offsets   Offsets
+
+	// IDs has the ids of all groups, including simple groups. A part adds an id, and calls ReleaseID when it drops one.
+	IDs component.Index
+	// TopicsVersion increases when topics are created, grown, renamed or deleted, and ACLsVersion when the ACLs change.
+	// A group compares them with those of its last check, so that a change need not visit every group.
+	TopicsVersion, ACLsVersion uint64
+
+	start, topicsChange component.Sweep
 
 	// formerLeaseEnd is when the previous coordinator has certainly stopped answering heartbeats.
 	formerLeaseEnd clock.Instant
@@ -86,14 +93,6 @@ func (s *Shard) ReplayAt(r Record, timestamp record.Timestamp) error {
 	return fmt.Errorf("%w: %d", format.ErrUnknownRecord, kind)
 }
 
-// Start ends the loading of the log.
-func (s *Shard) Start(at Moment, out *Out) {
-	s.Loaded = true
-	for p := range s.parts {
-		p.Start(at, out)
-	}
-}
-
 // SetImage reports a change of the cluster's metadata.
 func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
 	oldImage := s.Image
@@ -102,9 +101,16 @@ func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, 
 		s.readLongestRetention()
 	}
 	s.readTopicLimit(oldImage)
-	for p := range s.parts {
-		p.ImageChanged(oldImage, delta, at, out)
+	if image.ACLs() != oldImage.ACLs() {
+		s.ACLsVersion++
 	}
+	if len(delta.Created)+len(delta.Deleted)+len(delta.Renamed) > 0 || image.PartitionCount() != oldImage.PartitionCount() {
+		s.TopicsVersion++
+		if s.Loaded && s.topicsChange.Request() {
+			topicsSlice{s}.Fire(at, out)
+		}
+	}
+	s.Offsets.ImageChanged(delta, at, out)
 }
 
 // Sum returns a hash of the durable state.
@@ -136,13 +142,13 @@ func (s *Shard) LookupOrSimple(id string) Group {
 }
 
 // GroupIDs returns the sorted ids of all groups, including simple groups.
-func (s *Shard) GroupIDs() []string {
-	var ids []string
-	for p := range s.parts {
-		ids = p.AppendIDs(ids)
+func (s *Shard) GroupIDs() []string { return slices.Collect(s.IDs.All) }
+
+// ReleaseID removes an id from IDs, unless a part still has it.
+func (s *Shard) ReleaseID(id string) {
+	if s.Lookup(id) == nil && !s.Offsets.Has(id) {
+		s.IDs.Remove(id)
 	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
 }
 
 // NewUUID returns a random version 4 UUID.
@@ -158,10 +164,14 @@ func (s *Shard) NewUUID() string {
 }
 
 // Shrink reallocates the group maps and the timer heap, which otherwise keep their peak
-// capacity. It runs after an expiry check, which also visits every group.
+// capacity. It runs after an expiry check, and leaves alone what is large and in use.
 func (s *Shard) Shrink(out *Out) {
 	for p := range s.parts {
 		p.Shrink(out)
+	}
+	const maxRebuiltTimers = 1000
+	if s.Timers.Len() > maxRebuiltTimers {
+		return
 	}
 	var pending clock.Deadlines[Timer]
 	for s.Timers.Len() > 0 {
@@ -170,13 +180,6 @@ func (s *Shard) Shrink(out *Out) {
 		pending.Add(at, t)
 	}
 	s.Timers = pending
-}
-
-// CopyToFit copies a map. Unlike maps.Clone it does not copy unused capacity.
-func CopyToFit[V any](m map[string]V) map[string]V {
-	fresh := make(map[string]V, len(m))
-	maps.Copy(fresh, m)
-	return fresh
 }
 
 // DeleteAndShrink removes s[i], and reallocates s once it is mostly unused.

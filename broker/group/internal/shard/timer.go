@@ -15,18 +15,19 @@ type Timer interface {
 // NextWake returns when Wake is due, or clock.Never.
 func (s *Shard) NextWake() clock.Instant { return s.Timers.Next() }
 
-// Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
+// Wake runs the timers that are due. It stops once their records fill half a batch or the budget is spent, and leaves
 // the remaining timers to the next call.
 func (s *Shard) Wake(at Moment, out *Out) {
 	size := 0 // the bytes of out.Records[:counted]
 	counted := 0
-	for size <= s.Config.MaxRecordBytes/2 {
+	for more := true; more && size <= s.Config.MaxRecordBytes/2; {
 		t, ok := s.Timers.PopDue(at.Now)
 		if !ok {
 			return
 		}
 		t.Fire(at, out)
 		size += BatchBytes(out.Records[counted:])
+		more = at.Budget.Spend(1 + len(out.Records) - counted)
 		counted = len(out.Records)
 	}
 }

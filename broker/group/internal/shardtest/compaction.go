@@ -3,6 +3,7 @@ package shardtest
 import (
 	"math/rand/v2"
 	"reflect"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -39,6 +40,7 @@ func PartlyCompacted(seed uint64, log []shard.Record) []shard.Record {
 // CheckCompaction checks that compacted versions of a log load like the log itself. It
 // compares whole shards, including indexes, sessions and timers, and the output of Start.
 func CheckCompaction(t Fataler, seed uint64, build Builder, cfg shard.Config, image metadata.Image, log []shard.Record) {
+	cfg.AssignmentInterval = nil // functions are never equal
 	load := func(log []shard.Record) (*shard.Shard, shard.Out) {
 		s := build(cfg, nil, image)
 		for _, r := range log {
@@ -53,6 +55,9 @@ func CheckCompaction(t Fataler, seed uint64, build Builder, cfg shard.Config, im
 	want, wantOut := load(log)
 	for i := range uint64(4) {
 		got, gotOut := load(PartlyCompacted(seed+i, log))
+		if slices.Equal(got.GroupIDs(), want.GroupIDs()) {
+			got.IDs = want.IDs // the shape of the tree depends on the order of its changes
+		}
 		if !reflect.DeepEqual(got, want) || !reflect.DeepEqual(gotOut.Records, wantOut.Records) {
 			t.Fatalf("compacted log loads differently: groups %q with sum %x, want %q with %x", got.GroupIDs(), got.Sum(), want.GroupIDs(), want.Sum())
 		}

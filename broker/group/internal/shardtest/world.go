@@ -146,3 +146,8 @@ func TopicWith(image metadata.Image, name string, n int32) (records []metadata.R
 	}
 	return records
 }
+
+// Every returns a shard.Config.AssignmentInterval with one value.
+func Every(interval time.Duration) func(string) time.Duration {
+	return func(string) time.Duration { return interval }
+}

@@ -28,12 +28,16 @@ type assignableTopic struct {
 
 func (g *group) assignorInput() assignorInput {
 	in := assignorInput{members: slices.Sorted(maps.Keys(g.members))}
-	subscribers := map[metadata.TopicID][]int{}
+	byName := map[string][]int{}
 	for i, id := range in.members {
 		for _, name := range g.members[id].topicNames {
-			if t, ok := g.Shard.Image.Topic(name); ok && len(g.topics[t.ID].initialized) > 0 {
-				subscribers[t.ID] = append(subscribers[t.ID], i)
-			}
+			byName[name] = append(byName[name], i)
+		}
+	}
+	subscribers := map[metadata.TopicID][]int{}
+	for name, members := range byName { //pawl:unordered each topic has one name
+		if t, ok := g.Shard.Image.Topic(name); ok && len(g.topics[t.ID].initialized) > 0 {
+			subscribers[t.ID] = members
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(subscribers), partset.CompareTopics) { //pawl:total-order the keys of a map are distinct
@@ -64,6 +68,15 @@ func (in assignorInput) hash() int64 {
 // over the partitions. So every partition has a member and every subscriber a partition.
 func (in assignorInput) assign(previous map[string]assignor.Assignment) []assignor.Assignment {
 	assignments := make([]assignor.Assignment, len(in.members))
+	topicsOf := make([]int, len(in.members))
+	for _, t := range in.topics {
+		for _, member := range t.subscribers {
+			topicsOf[member]++
+		}
+	}
+	for member, topics := range topicsOf {
+		assignments[member] = slices.Grow(assignments[member], topics)
+	}
 	rotation := 0 // varies the members that get a topic's remainder
 	for _, t := range in.topics {
 		previousOf := func(subscriber int) []int32 { return previous[in.members[t.subscribers[subscriber]]].Of(t.id) }
@@ -98,7 +111,7 @@ func (t assignableTopic) assign(previousOf func(subscriber int) []int32, rotatio
 	} else {
 		spreadEvenly(partitionOf, len(t.partitions), rotation)
 		for subscriber, partition := range partitionOf {
-			assigned[subscriber] = []int32{t.partitions[partition]}
+			assigned[subscriber] = t.partitions[partition : partition+1 : partition+1]
 		}
 	}
 	return assigned

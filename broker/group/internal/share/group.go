@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
 	"github.com/pawlbroker/pawl/broker/group/internal/partset"
@@ -25,10 +26,12 @@ type group struct {
 	topics      topicStates                    // nil without a record
 
 	// Transient state, which is lost when the coordinator moves.
-	sessions *session.Table[struct{}]
-	stale    bool // the members or their topics may have changed since the last refresh
-	paused   bool // syncState waits to retry after a failure; see state.go
-	unused   bool // the last expiry check found no members or topics, and no record has followed
+	sessions      *session.Table[struct{}]
+	stale         bool            // the members or their topics may have changed since the last refresh
+	topicsVersion uint64          // the shard's, at the last refresh
+	deferred      *wire.Rebalance // the cause of a refresh that waits for the assignment interval, or nil
+	paused        bool            // syncState waits to retry after a failure; see state.go
+	unused        bool            // the last expiry check found no members or topics, and no record has followed
 }
 
 // initialEpoch is the epoch of a group that has never had a member, as in Kafka.
@@ -90,13 +93,22 @@ func (g *group) subscribedTopics() []string {
 // and then has the share coordinators initialize or delete the partitions' state as needed. cause is for the
 // rebalance history.
 func (g *group) refresh(cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+	g.stale = g.stale || g.topicsVersion != g.Shard.TopicsVersion
 	if !g.stale || g.groups.ByID[g.ID] != g {
 		return
 	}
-	g.stale = false
+	if due := g.Pace.Due(&g.Base, "share.assignment.interval.ms"); at.Now < due && !g.isFirstAssignment() {
+		g.deferRefresh(cause, due)
+		return
+	}
+	if g.deferred != nil {
+		cause, g.deferred = *g.deferred, nil
+	}
+	g.stale, g.topicsVersion = false, g.Shard.TopicsVersion
 	input := g.assignorInput()
 	if hash := input.hash(); g.epoch == nil || g.epoch.inputHash != hash {
 		g.AddRebalance(cause, g.groupEpoch(), at)
+		g.Pace.Assigned(at)
 		for i, target := range input.assign(g.targets) {
 			if id := input.members[i]; !target.Equal(g.targets[id]) {
 				g.Write(format.ShareTarget, id, partset.EncodeTarget(target), out)
@@ -107,6 +119,25 @@ func (g *group) refresh(cause wire.Rebalance, at shard.Moment, out *shard.Out) {
 		g.Write(format.ShareEpoch, "", next.encode(), out)
 	}
 	out.AfterReplay(g.syncState, at)
+}
+
+// isFirstAssignment reports whether the group has at most one member, which has no partitions. That does not wait.
+func (g *group) isFirstAssignment() bool {
+	return len(g.members) <= 1 && !slices.ContainsFunc(slices.Sorted(maps.Keys(g.members)), func(id string) bool { return len(g.targets[id]) > 0 })
+}
+
+// deferRefresh schedules one refresh for all changes until due, with the cause of the first.
+func (g *group) deferRefresh(cause wire.Rebalance, due clock.Instant) {
+	if g.deferred != nil {
+		return
+	}
+	g.deferred = &cause
+	g.Shard.Timers.Add(due, shard.Operation(func(at shard.Moment, out *shard.Out) {
+		if g.deferred == &cause {
+			g.deferred = nil
+			g.refresh(cause, at, out)
+		}
+	}))
 }
 
 // refreshTopics calls refresh when no particular member is the cause of a new epoch.

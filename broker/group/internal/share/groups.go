@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
-	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -27,11 +27,12 @@ type Groups struct {
 	fencingEpoch int32
 	// changes has the state change in progress of each group id that has one.
 	changes map[string]*stateChange
+	expiry  component.Sweep // of expireUnused
 }
 
 // New returns the protocol's part of s.
 func New(s *shard.Shard) *Groups {
-	return &Groups{Table: shard.NewTable[*group](), shard: s, changes: map[string]*stateChange{}}
+	return &Groups{Table: shard.NewTable[*group](s), shard: s, changes: map[string]*stateChange{}}
 }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
@@ -46,46 +47,38 @@ func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 	return h
 }
 
-// Start starts the members' sessions once the shard has loaded its log, and queues a refresh of each group. The
+// StartGroup starts the members' sessions once the shard has loaded its log, and queues a refresh of the group. The
 // refresh starts a new group epoch if a change of members was committed without one. It also resumes the
 // initializations and deletions of state that were in progress.
-func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
-	for _, g := range gs.Sorted {
-		for _, member := range slices.Sorted(maps.Keys(g.members)) {
-			g.extendSession(member, at)
-		}
-		out.FollowUp(g.refreshTopics)
+func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+	g := gs.ByID[id]
+	if g == nil {
+		return
+	}
+	for _, member := range slices.Sorted(maps.Keys(g.members)) {
+		g.extendSession(member, at)
+	}
+	g.queue(g.refreshTopics, at, out)
+}
+
+func (*Groups) Start(shard.Moment, *shard.Out) {}
+
+// TopicsChanged implements shard.TopicWatcher. A created, grown or deleted topic may affect even a group without members.
+func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
+	switch g := gs.ByID[id]; {
+	case g == nil:
+	case g.HasMembers():
+		g.queue(g.refreshTopics, at, out)
+	default: // it needs no new epoch
+		g.queue(g.syncState, at, out)
 	}
 }
 
-// ImageChanged refreshes the groups that a created, grown or deleted topic affects, even those without members.
-func (gs *Groups) ImageChanged(oldImage metadata.Image, delta metadata.Delta, _ shard.Moment, out *shard.Out) {
-	if len(gs.ByID) == 0 || len(delta.Partitions)+len(delta.Deleted)+len(delta.Renamed) == 0 {
-		return
-	}
-	var changed []metadata.TopicID
-	for _, p := range delta.Partitions {
-		if _, existed := oldImage.Partition(p.Topic, p.Index); !existed {
-			changed = append(changed, p.Topic)
-		}
-	}
-	for _, t := range slices.Concat(delta.Deleted, delta.Renamed) {
-		changed = append(changed, t.ID)
-	}
-	changed = slices.Compact(changed)
-	var affected []string
-	for id, g := range gs.ByID { //pawl:unordered sorted below
-		g.stale = true
-		isSubscribed := func(t *metadata.Topic) bool { return g.Subscribes(t.Name) }
-		hasState := func(id metadata.TopicID) bool { return g.topics[id].name != "" }
-		if slices.ContainsFunc(delta.Created, isSubscribed) || slices.ContainsFunc(delta.Renamed, isSubscribed) || slices.ContainsFunc(changed, hasState) {
-			affected = append(affected, id)
-		}
-	}
-	slices.Sort(affected)
-	for _, id := range affected {
-		out.FollowUp(gs.ByID[id].refreshTopics)
-	}
+// queue runs an operation on the whole group as a follow-up, and charges the budget for it.
+func (g *group) queue(op shard.Operation, at shard.Moment, out *shard.Out) {
+	const itemsPerGroup = 10
+	at.Budget.Spend(itemsPerGroup + (1+len(g.members))*len(g.topics))
+	out.FollowUp(op)
 }
 
 // find returns the share group with an id, or nil if the id is free. It fails if another type of
@@ -143,25 +136,25 @@ func (g *group) ValidateFetch(*string, int32) error { return nil }
 
 func (gs *Groups) Shrink(out *shard.Out) {
 	gs.Table.Shrink(out)
-	if len(gs.ByID) > 0 {
+	if len(gs.ByID) > 0 && !gs.expiry.Running() {
 		out.FollowUp(gs.expireUnused)
 	}
 }
 
 // expireUnused deletes the share groups that have had neither members nor topics since the previous expiry check. A
 // group with state of an existing topic never expires: without its position it would skip or repeat records.
-func (gs *Groups) expireUnused(_ shard.Moment, out *shard.Out) {
-	var expired []string
-	for id, g := range gs.ByID { //pawl:unordered sorted below
+func (gs *Groups) expireUnused(at shard.Moment, out *shard.Out) {
+	gs.shard.Sweep(&gs.expiry, shard.Operation(gs.expireUnused), at, out, func(id string) bool {
+		g := gs.ByID[id]
+		if g == nil {
+			return true
+		}
 		wasUnused := g.unused
 		g.unused = !g.HasMembers() && len(g.topics) == 0 && gs.changes[id] == nil
 		if wasUnused && g.unused {
-			expired = append(expired, id)
+			g.Tombstone(out)
+			g.Log(out, slog.LevelInfo, "share group without members or topics expired")
 		}
-	}
-	slices.Sort(expired)
-	for _, id := range expired {
-		gs.ByID[id].Tombstone(out)
-		gs.ByID[id].Log(out, slog.LevelInfo, "share group without members or topics expired")
-	}
+		return true
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/group/assignor"
 	"github.com/pawlbroker/pawl/broker/group/internal/format"
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/validate"
@@ -141,8 +142,8 @@ func (m *member) afterHeartbeat(r *wire.Request, body *kmsg.ShareGroupHeartbeatR
 func (g *group) sendAssignment(id string, body *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse, out *shard.Out) {
 	old := g.assignments[id]
 	a := old
-	if old.epoch != g.groupEpoch() {
-		a = assignment{epoch: g.groupEpoch(), previousEpoch: old.epoch, partitions: g.targets[id]}
+	if target := g.subscribedTarget(id); old.epoch != g.groupEpoch() || !target.Equal(old.partitions) {
+		a = assignment{epoch: g.groupEpoch(), previousEpoch: old.epoch, partitions: target}
 		g.Write(format.ShareAssignment, id, a.encode(), out)
 	}
 	resp.MemberEpoch = a.epoch
@@ -157,4 +158,15 @@ func (g *group) sendAssignment(id string, body *kmsg.ShareGroupHeartbeatRequest,
 		topic := kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: t.Topic, Partitions: t.Partitions}
 		resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions, topic)
 	}
+}
+
+// subscribedTarget returns a member's target, without the topics that it has dropped while a refresh is deferred.
+func (g *group) subscribedTarget(id string) assignor.Assignment {
+	if g.deferred == nil {
+		return g.targets[id]
+	}
+	return slices.DeleteFunc(slices.Clone(g.targets[id]), func(t assignor.TopicPartitions) bool {
+		topic, exists := g.Shard.Image.LiveTopicByID(t.Topic)
+		return !exists || !slices.Contains(g.members[id].topicNames, topic.Name)
+	})
 }

@@ -31,9 +31,9 @@ func (gs *Groups) Replay(r shard.Record, _ record.Timestamp) error {
 		return err
 	}
 	if g.epoch == nil && g.topics == nil && len(g.members)+len(g.targets)+len(g.assignments) == 0 {
-		delete(gs.ByID, k.Group)
+		gs.Remove(k.Group)
 	} else {
-		gs.ByID[k.Group] = g
+		gs.Put(k.Group, g)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ type Groups struct {
 
 // New returns the protocol's part of s.
 func New(s *shard.Shard) *Groups {
-	return &Groups{Table: shard.NewTable[*group](), shard: s}
+	return &Groups{Table: shard.NewTable[*group](s), shard: s}
 }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
@@ -28,42 +28,36 @@ func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 	return h
 }
 
-// ImageChanged makes each group check its topics at its next heartbeat.
-func (gs *Groups) ImageChanged(_ metadata.Image, delta metadata.Delta, _ shard.Moment, _ *shard.Out) {
-	if len(delta.Created)+len(delta.Deleted)+len(delta.Renamed)+len(delta.Partitions) == 0 {
+// StartGroup starts the members' sessions.
+func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+	g := gs.ByID[id]
+	if g == nil {
 		return
 	}
-	for _, g := range gs.ByID { //pawl:unordered each entry is updated independently
-		g.layout.current = false
+	// If an earlier protocol also has the id, that group stays.
+	earlier := gs.shard.Protocols[:slices.Index(gs.shard.Protocols, shard.Protocol(gs))]
+	hasID := func(p shard.Protocol) bool { return p.Lookup(id) != nil }
+	if !g.consistent() || slices.ContainsFunc(earlier, hasID) {
+		g.Log(out, slog.LevelError, "removing a streams group whose records are incomplete; its offsets remain")
+		g.Tombstone(out)
+		return
+	}
+	for _, m := range g.members {
+		g.renewDeadlines(m, at)
+	}
+	switch {
+	case g.HasMembers():
+		// A member is sent the group's endpoints only if its endpoint epoch differs from the group's. A random
+		// start keeps the epochs that members have from the previous coordinator from matching by chance.
+		g.endpointEpoch = gs.shard.Rand.Int32()
+	case g.epochTimestamp > 0:
+		// The retention of the offsets counts from when the group became empty, the time of its last epoch record.
+		gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
 	}
 }
 
-// Start starts the members' sessions.
-func (gs *Groups) Start(at shard.Moment, out *shard.Out) {
-	gs.shard.ExpireEmptyGroups(gs, at)
-	// If an earlier protocol also has a group's id, that group stays.
-	earlier := gs.shard.Protocols[:slices.Index(gs.shard.Protocols, shard.Protocol(gs))]
-	for id, g := range gs.Sorted {
-		hasID := func(p shard.Protocol) bool { return p.Lookup(id) != nil }
-		if !g.consistent() || slices.ContainsFunc(earlier, hasID) {
-			g.Log(out, slog.LevelError, "removing a streams group whose records are incomplete; its offsets remain")
-			g.Tombstone(out)
-			continue
-		}
-		for _, m := range g.members {
-			g.renewDeadlines(m, at)
-		}
-		switch {
-		case g.HasMembers():
-			// A member is sent the group's endpoints only if its endpoint epoch differs from the group's. A random
-			// start keeps the epochs that members have from the previous coordinator from matching by chance.
-			g.endpointEpoch = gs.shard.Rand.Int32()
-		case g.epochTimestamp > 0:
-			// The retention of the offsets counts from when the group became empty, the time of its last epoch record.
-			gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
-		}
-	}
-}
+// Start starts the periodic timer that deletes groups without members and offsets.
+func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 // consistent reports whether the group has all its records, no task has two active members and no instance id
 // two holders. It is false only if the log has lost records, or ends inside the deletion of a group or member.
@@ -119,6 +113,8 @@ func (g *group) MemberEpoch(id string) (epoch int32, isClassic, ok bool) {
 	}
 	return 0, false, false
 }
+
+func (g *group) MissedTarget(id string) bool { return g.member(id).MissedTarget(g.targetEpoch) }
 
 var _ offsets.OwnerTracker = (*group)(nil)
 

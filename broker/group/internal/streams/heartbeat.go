@@ -125,7 +125,7 @@ func (gs *Groups) update(
 		}
 		return err
 	}
-	gs.ByID[g.ID] = g
+	gs.Put(g.ID, g)
 	u.applyTransient(c, at)
 	u.fillResponse(resp)
 	resp.Status = u.statuses(r, at)
@@ -230,6 +230,8 @@ func (u *memberUpdate) statuses(r *wire.Request, at shard.Moment) []topology.Sta
 	}
 	if at.Now < g.delayUntil {
 		add(statusAssignmentDelayed, "the first assignment waits for streams.initial.rebalance.delay.ms")
+	} else if u.targetEpoch < u.epoch.epoch {
+		add(statusAssignmentDelayed, "the next assignment waits for streams.assignment.interval.ms")
 	}
 	if p := u.layout.Problem; p != nil {
 		detail := p.StatusDetail

@@ -32,9 +32,9 @@ func (gs *Groups) Replay(r shard.Record, timestamp record.Timestamp) error {
 		g.epochTimestamp = timestamp
 	}
 	if g.hasEpochRecord || g.hasTargetEpochRecord || g.topology != nil || len(g.members) > 0 || len(g.targets) > 0 {
-		gs.ByID[k.Group] = g
+		gs.Put(k.Group, g)
 	} else {
-		delete(gs.ByID, k.Group)
+		gs.Remove(k.Group)
 	}
 	return nil
 }

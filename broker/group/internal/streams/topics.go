@@ -18,13 +18,13 @@ import (
 // problem that keeps it from running.
 type layout struct {
 	*topology.Layout
-	topicsHash int64 // of the ids and partition counts of the topology's topics
-	current    bool  // no topic of the cluster has changed since
+	topicsHash    int64  // of the ids and partition counts of the topology's topics
+	topicsVersion uint64 // the shard's, when the layout was resolved
 }
 
 // resolveLayout returns the layout of the group's topology t under the current metadata.
 func (g *group) resolveLayout(t *topology.Topology) layout {
-	if g.layout.current {
+	if g.layout.Layout != nil && g.layout.topicsVersion == g.Shard.TopicsVersion {
 		return g.layout
 	}
 	h := shard.InitialHash
@@ -33,7 +33,7 @@ func (g *group) resolveLayout(t *topology.Topology) layout {
 			h = h.AddString(string(topic.ID[:])).AddInt(int64(topic.Partitions))
 		}
 	}
-	l := layout{Layout: g.layout.Layout, topicsHash: int64(h), current: true}
+	l := layout{Layout: g.layout.Layout, topicsHash: int64(h), topicsVersion: g.Shard.TopicsVersion}
 	if l.Layout == nil || l.topicsHash != g.layout.topicsHash {
 		l.Layout = t.Resolve(g.groups.partitionCount)
 	}

@@ -73,8 +73,9 @@ func (u *memberUpdate) run(r *wire.Request, at shard.Moment) error {
 		u.delayUntil = at.Now.Add(g.DurationSetting("streams.initial.rebalance.delay.ms"))
 	}
 	u.targetEpoch = g.targetEpoch
-	if u.targetEpoch < u.epoch.epoch && at.Now >= u.delayUntil {
+	if u.targetEpoch < u.epoch.epoch && at.Now >= u.delayUntil && u.mayAssign(at) {
 		u.computeTarget()
+		g.Pace.Assigned(at)
 	}
 
 	target := task.Target{Epoch: u.targetEpoch, Tasks: u.target, Owned: u.owned, Taken: u.taken}
@@ -83,6 +84,14 @@ func (u *memberUpdate) run(r *wire.Request, at shard.Moment) error {
 		g.Write(format.StreamsProgress, u.member.id, encodeTaskProgress(u.member.Progress), u.out)
 	}
 	return nil
+}
+
+// mayAssign reports whether the assignment interval allows a target assignment. A lone member does not wait for its first
+// tasks.
+func (u *memberUpdate) mayAssign(at shard.Moment) bool {
+	g := u.group
+	isAlone := len(g.members) == 0 || len(g.members) == 1 && u.old != nil
+	return isAlone && u.target.Empty() || at.Now >= g.Pace.Due(&g.Base, "streams.assignment.interval.ms")
 }
 
 // resolveMember selects the existing, new or returning member that the heartbeat is from, or returns the error

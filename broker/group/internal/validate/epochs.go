@@ -15,19 +15,27 @@ type Epochs struct {
 		HasMembers() bool
 		// MemberEpoch returns a member's epoch, whether it uses the classic protocol, and whether it exists.
 		MemberEpoch(id string) (epoch int32, isClassic, ok bool)
+		// MissedTarget is reconcile.Member.MissedTarget for an existing member.
+		MissedTarget(id string) bool
 	}
 }
 
 // ValidateCommit requires version 9, the first with member epochs, from all but classic members.
-func (e Epochs) ValidateCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
+func (e Epochs) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) error {
 	if _, isClassic, ok := e.Group.MemberEpoch(req.MemberID); req.Version < 9 && ok && !isClassic {
 		return wire.ErrOldCommit
 	}
-	return e.validateMemberEpoch(req.MemberID, req.Generation)
+	return e.ValidateTxnCommit(req, at)
 }
 
+// ValidateTxnCommit also fences a removed member that has joined again within the assignment interval. That gets its
+// former epoch, so its delayed commit could otherwise overwrite that of a partition's next owner.
 func (e Epochs) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
-	return e.validateMemberEpoch(req.MemberID, req.Generation)
+	err := e.validateMemberEpoch(req.MemberID, req.Generation)
+	if _, isClassic, ok := e.Group.MemberEpoch(req.MemberID); err == nil && ok && !isClassic && e.Group.MissedTarget(req.MemberID) {
+		return fmt.Errorf("%w: the member has had no assignment in epoch %d", wire.ErrStaleMemberEpoch, req.Generation)
+	}
+	return err
 }
 
 func (e Epochs) ValidateFetch(memberID *string, epoch int32) error {

@@ -104,6 +104,18 @@ func (az *ACLs) finish(r *wire.Reply) {
 	delete(az.responseEdits, r.Caller)
 }
 
+// TakeListFilter returns what finish would do to the response of a list request, which only removes entries. The caller
+// must apply it to every entry, since finish no longer does. It works without an authorizer too.
+func (az *ACLs) TakeListFilter(c wire.Caller) func(kmsg.Response) {
+	edits := az.responseEdits[c]
+	delete(az.responseEdits, c)
+	return func(part kmsg.Response) {
+		for _, edit := range edits {
+			edit(part)
+		}
+	}
+}
+
 // Apply is called after each metadata change. If the ACLs have changed, it authorizes delayed
 // fetches and idle fetch sessions again, so that a revoked permission takes effect. It also clears the
 // cached decisions when a topic is deleted.

@@ -4,7 +4,7 @@ package coordination
 // replaying that partition's log. A load repeats these steps, with its position in partition.load:
 //  1. requestRead asks the node for the next region, which is a range of committed bytes in a segment file.
 //  2. ReadDone receives the region, and starts a job that decodes it off the event loop.
-//  3. LoadDone receives the records, and replays them on the shard.
+//  3. LoadDone receives the records, and replays them on the shard in slices.
 //  4. continueLoad returns to the first step, or starts the shard if the whole log is committed and replayed.
 //
 // Each read and job carries a sequence number, with which takeInFlight maps its result back to the partition. It
@@ -145,10 +145,31 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	}
 
 	from := p.load.nextOffset
+	rt.startTask(func(at Moment, out *Out) bool {
+		if p.unloaded {
+			return true
+		}
+		if rt.replaySlice(p, &res, at, out); len(res.Records) > 0 {
+			return false
+		}
+		// res.Next is the end of the last batch, whose final records compaction may have removed.
+		p.load.nextOffset = max(p.load.nextOffset, res.Next)
+		advanced := p.load.nextOffset > from
+		rt.continueLoad(p, advanced, at, out)
+		return true
+	}, at, out)
+}
+
+// minReplayRecords is the smallest slice of a replay, which keeps a load short even if the budget is tiny.
+const minReplayRecords = 16
+
+// replaySlice replays the first records of res, and removes them from it.
+func (rt *Runtime) replaySlice(p *partition, res *job.Result, at Moment, out *Out) {
 	batches := res.TxnBatches
-	for i := range res.Records {
-		r := &res.Records[i]
-		if r.Offset < from {
+	for n := 0; len(res.Records) > 0 && (at.Budget.Spend(1) || n < minReplayRecords); n++ {
+		r := &res.Records[0]
+		res.Records = res.Records[1:]
+		if r.Offset < p.load.nextOffset {
 			continue // the first batch may begin earlier
 		}
 		// batches has the offset ranges, Base to Next, of the transactional batches, in order. Skip those
@@ -166,10 +187,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 		}
 		p.load.nextOffset = r.Offset + 1
 	}
-	// res.Next is the end of the last batch, whose final records compaction may have removed.
-	p.load.nextOffset = max(p.load.nextOffset, res.Next)
-	advanced := p.load.nextOffset > from
-	rt.continueLoad(p, advanced, at, out)
+	res.TxnBatches = batches
 }
 
 // continueLoad reads the next region, waits for the high watermark to reach the log end, or starts the

@@ -45,7 +45,7 @@ func (rt *Runtime) locate(index int32) (*partition, error) {
 	switch {
 	case p == nil || p.load.notLeader:
 		return nil, wire.ErrNotCoordinator
-	case !p.active:
+	case !p.serving():
 		return nil, wire.ErrCoordinatorLoading
 	default:
 		return p, nil

@@ -1,8 +1,12 @@
 package coordination
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -19,15 +23,28 @@ type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// Merge adds their responses, in order, to an empty one.
 	Split func(Req) []Req
 	Merge func(whole, part Resp)
-	// All is for an API without a key, such as ListGroups. It builds the response from all shards of this
-	// node, which it must not change. Unlike other responses, this one is sent at once: it waits neither
-	// for writes to commit nor for proof that the node is still the leader.
-	All func([]Shard, Req, Moment) Resp
+	// All is for an API without a key, such as ListGroups. It returns the response without entries, and the Lister
+	// whose entries Merge adds for all shards of this node. With a nil Lister the response is complete. Unlike other
+	// responses, this one waits neither for writes to commit nor for proof that the node is still the leader.
+	All func(Req, Moment) (Resp, Lister[Resp])
 	// Index, if set beside All, reports whether a request names one partition, whose shard then serves it.
 	Index func(Req) (int32, bool)
 	// MapError, if set, replaces errors of the runtime that clients of the API do not expect.
 	MapError func(error) error
 }
+
+// Lister adds the next slice of a shard's entries to part, and reports whether it was the last. It changes no shard.
+type Lister[Resp kmsg.Response] func(s Shard, sweep *component.Sweep, budget *component.Budget, part Resp) (ended bool)
+
+const (
+	// MaxRequestKeys bounds the groups, transactional ids or share partitions of one request. They are served in slices,
+	// but a request is split and authorized in one step.
+	MaxRequestKeys = 250_000
+	// itemsPerKey is what one key of a request costs the budget.
+	itemsPerKey = 2
+)
+
+var errTooManyKeys = fmt.Errorf("%w: more than %d groups, ids or partitions", metadata.ErrInvalidRequest, MaxRequestKeys)
 
 // Route is a *Routing of any API.
 type Route interface {
@@ -64,7 +81,7 @@ func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.
 	}
 	if ro.Split != nil {
 		if parts := ro.Split(r.Body.(Req)); len(parts) != 1 {
-			ro.dispatchToMany(rt, req, r, parts, at, out)
+			ro.dispatchToMany(rt, req, *r, parts, at, out)
 			return
 		}
 	}
@@ -87,56 +104,88 @@ func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *
 	rt.passToShard(rt.indexOf(key), req, r, at, out)
 }
 
-// dispatchToMany passes each part of a split request to its shard, and responds to the whole request with the
-// merged responses once all have arrived.
-func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, r *wire.Request, parts []Req, at Moment, out *Out) {
-	responses := make([]Resp, len(parts))
-	outstanding := len(parts)
-	respondIfComplete := func(out *Out) {
-		if outstanding > 0 {
-			return
-		}
-		resp := whole.body.ResponseKind().(Resp)
-		for _, part := range responses {
-			ro.Merge(resp, part)
-		}
+// dispatchToMany passes each part of a split request to its shard, in slices, and responds to the whole request with
+// the merged responses once all have arrived.
+func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, r wire.Request, parts []Req, at Moment, out *Out) {
+	resp := whole.body.ResponseKind().(Resp)
+	switch {
+	case len(parts) == 0:
 		whole.respond(resp, out)
+		return
+	case len(parts) > MaxRequestKeys:
+		whole.fail(errTooManyKeys, out)
+		return
 	}
-	respondIfComplete(out) // a request without keys
-	for i, body := range parts {
-		part := *r
-		part.Body = body
-		done := func(resp kmsg.Response, out *Out) {
-			responses[i] = resp.(Resp)
-			outstanding--
-			respondIfComplete(out)
+	responses := make([]kmsg.Response, len(parts))
+	dispatched, merged := 0, 0
+	receive := func(i int, part kmsg.Response, out *Out) {
+		for responses[i] = part; merged < len(parts) && responses[merged] != nil; merged++ {
+			ro.Merge(resp, responses[merged].(Resp))
+			responses[merged] = nil
 		}
-		ro.dispatchToOne(rt, pendingRequest{body: body, route: ro, done: done}, &part, at, out)
+		if merged == len(parts) {
+			whole.respond(resp, out)
+		}
 	}
+	rt.startTask(func(at Moment, out *Out) bool {
+		for more := true; more && dispatched < len(parts); more = at.Budget.Spend(itemsPerKey) {
+			i, part := dispatched, r
+			dispatched++
+			part.Body = parts[i]
+			done := func(resp kmsg.Response, out *Out) { receive(i, resp, out) }
+			ro.dispatchToOne(rt, pendingRequest{body: part.Body, route: ro, done: done}, &part, at, out)
+		}
+		return dispatched == len(parts)
+	}, at, out)
 }
 
-// dispatchToAll answers a request with ro.All. It fails the request if any shard is still loading.
+// dispatchToAll answers a request with ro.All, in slices. It fails the request if any shard is still loading, or is
+// unloaded before it has been listed.
 func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
-	var shards []Shard
-	for p := range rt.sortedPartitions {
-		if !p.active {
-			req.fail(wire.ErrCoordinatorLoading, out)
-			return
-		}
-		shards = append(shards, p.shard)
+	remaining := slices.Collect(rt.sortedPartitions)
+	if slices.ContainsFunc(remaining, func(p *partition) bool { return !p.serving() }) {
+		req.fail(wire.ErrCoordinatorLoading, out)
+		return
 	}
-	req.respond(ro.All(shards, req.body.(Req), at), out)
+	resp, list := ro.All(req.body.(Req), at)
+	if list == nil {
+		req.respond(resp, out)
+		return
+	}
+	filter := func(kmsg.Response) {}
+	if rt.TakeListFilter != nil {
+		filter = rt.TakeListFilter(req.caller)
+	}
+	var sweep component.Sweep
+	rt.startTask(func(at Moment, out *Out) bool {
+		for len(remaining) > 0 {
+			if remaining[0].unloaded {
+				req.fail(wire.ErrCoordinatorLoading, out)
+				return true
+			}
+			part := req.body.ResponseKind().(Resp)
+			ended := list(remaining[0].shard, &sweep, at.Budget, part)
+			filter(part)
+			ro.Merge(resp, part)
+			if !ended {
+				return false
+			}
+			remaining = remaining[1:]
+		}
+		req.respond(resp, out)
+		return true
+	}, at, out)
 }
 
 // SplitBy helps to implement Routing.Split. keys returns a pointer to a request's list of keys. SplitBy
 // returns one shallow copy of req for each element of that list, in which the list holds only that element.
 func SplitBy[Req, Key any](req *Req, keys func(*Req) *[]Key) []*Req {
 	all := *keys(req)
-	parts := make([]*Req, len(all))
+	parts, copies := make([]*Req, len(all)), make([]Req, len(all))
 	for i := range all {
-		part := *req
-		*keys(&part) = all[i : i+1 : i+1]
-		parts[i] = &part
+		copies[i] = *req
+		parts[i] = &copies[i]
+		*keys(parts[i]) = all[i : i+1 : i+1]
 	}
 	return parts
 }

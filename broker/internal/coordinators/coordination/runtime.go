@@ -85,6 +85,10 @@ func (o *Out) Empty() bool {
 
 // Runtime runs the shards of one coordinator on one node.
 type Runtime struct {
+	// TakeListFilter, if set, returns the function that removes from a list what its client may not see. The runtime
+	// applies that to each slice, so the node need not filter the whole response.
+	TakeListFilter func(wire.Caller) func(kmsg.Response)
+
 	def  Definition
 	cfg  Config
 	self metadata.NodeID
@@ -99,6 +103,8 @@ type Runtime struct {
 	lastSeq       uint64                // the last key used in inFlight
 	lastRequestID uint64                // the last key used in any partition.requests
 	calls         callQueues
+	tasks         []task // unfinished, in the order of their next slices
+	firstToWake   int    // the position in ledIndexes at which the next Wake begins
 
 	// leaseEnd is when the broker's lease ends. Until then the broker may answer as the leader of its
 	// partitions without further proof that it still is.
@@ -120,6 +126,12 @@ type partition struct {
 	pendingWrites []*pendingWrite           // appends in flight, oldest first
 	heldReplies   []heldReply               // responses that wait for proof of leadership, oldest first
 	requests      map[uint64]pendingRequest // passed to the shard and not answered yet
+}
+
+// serving reports whether the shard takes requests.
+func (p *partition) serving() bool {
+	starter, ok := p.shard.(SlicedStarter)
+	return p.active && !(ok && starter.Starting())
 }
 
 // New returns a runtime that leads no partition.
@@ -247,20 +259,28 @@ func (rt *Runtime) scheduleWake(p *partition) {
 	}
 }
 
-// Wake retries loads, times out responses and runs the shards' timers.
+// Wake continues the tasks, retries loads, times out responses and runs the shards' timers. Once a shard has used up the
+// budget, the others wait for the next call, which begins with them.
 func (rt *Runtime) Wake(at Moment, out *Out) {
 	if at.Now < rt.wakeAt {
 		return
 	}
 	rt.wakeAt = clock.Never
-	for p := range rt.sortedPartitions {
+	rt.continueTasks(at, out)
+	indexes, first, spent := rt.ledIndexes, rt.firstToWake, false
+	rt.firstToWake = 0
+	for i := range indexes {
+		p := rt.ledPartitions[indexes[(first+i)%len(indexes)]]
 		if p.load.retryAt <= at.Now {
 			rt.requestRead(p, out)
 		}
 		p.expireResponses(at.Now, out)
-		if p.active && p.shard.NextWake() <= at.Now {
+		if !spent && p.active && p.shard.NextWake() <= at.Now {
 			p.shard.Wake(at, &rt.effects)
 			rt.applyEffects(p, at, out)
+			if spent = at.Budget.Spent(); spent {
+				rt.firstToWake = (first + i + 1) % len(indexes)
+			}
 		}
 		rt.scheduleWake(p)
 	}

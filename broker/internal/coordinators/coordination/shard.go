@@ -37,6 +37,9 @@ type Shard interface {
 	Wake(at Moment, fx *Effects)
 }
 
+// SlicedStarter is a Shard whose Start may leave work to its Wake. It gets no request while Starting is true.
+type SlicedStarter interface{ Starting() bool }
+
 // Moment is the time of an event.
 type Moment = component.Moment
 

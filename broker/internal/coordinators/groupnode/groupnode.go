@@ -2,7 +2,6 @@
 package groupnode
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -17,7 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
-	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -68,30 +66,22 @@ func config(n *wiring.Node) coordinator.Config {
 	cfg.Timeout = n.Duration("offsets.commit.timeout.ms")
 	cfg.LoadBytes = int32(b.Int("offsets.load.buffer.size"))
 	cfg.Group = group.Config{
-		MinSession:        n.Duration("group.min.session.timeout.ms"),
-		MaxSession:        n.Duration("group.max.session.timeout.ms"),
-		InitialDelay:      n.Duration("group.initial.rebalance.delay.ms"),
-		MaxSize:           int(b.Int("group.max.size")),
-		ConsumerSession:   n.Duration("group.consumer.session.timeout.ms"),
-		ConsumerHeartbeat: n.Duration("group.consumer.heartbeat.interval.ms"),
-		ConsumerMaxSize:   int(b.Int("group.consumer.max.size")),
-		ConsumerAssignors: b.ConsumerAssignors(),
-		ConsumerMigration: strings.ToLower(b.Text("group.consumer.migration.policy")),
-		ConsumerAllowed:   protocolEnabled(n, "consumer"),
-		MaxMetadata:       int(b.Int("offset.metadata.max.bytes")),
-		Retention:         time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
-		RetentionCheck:    n.Duration("offsets.retention.check.interval.ms"),
-		MaxRecordBytes:    max(16<<20, int(b.Int("message.max.bytes"))),
-		Broker:            b,
+		MinSession:         n.Duration("group.min.session.timeout.ms"),
+		MaxSession:         n.Duration("group.max.session.timeout.ms"),
+		InitialDelay:       n.Duration("group.initial.rebalance.delay.ms"),
+		MaxSize:            int(b.Int("group.max.size")),
+		ConsumerSession:    n.Duration("group.consumer.session.timeout.ms"),
+		ConsumerHeartbeat:  n.Duration("group.consumer.heartbeat.interval.ms"),
+		ConsumerMaxSize:    int(b.Int("group.consumer.max.size")),
+		ConsumerAssignors:  b.ConsumerAssignors(),
+		ConsumerMigration:  strings.ToLower(b.Text("group.consumer.migration.policy")),
+		ConsumerAllowed:    protocolEnabled(n, "consumer"),
+		MaxMetadata:        int(b.Int("offset.metadata.max.bytes")),
+		Retention:          time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
+		RetentionCheck:     n.Duration("offsets.retention.check.interval.ms"),
+		MaxRecordBytes:     max(16<<20, int(b.Int("message.max.bytes"))),
+		Broker:             b,
+		AssignmentInterval: n.Duration,
 	}
 	return cfg
-}
-
-// Sample adds the groups that this node coordinates.
-func (c Component) Sample(s *telemetry.Sample) {
-	for active := range c.Hosted.ActiveShards() {
-		group.ShardOf(active.Shard).Sample(s)
-	}
-	//pawl:total-order a group belongs to one shard
-	slices.SortFunc(s.Groups, func(a, b telemetry.Group) int { return cmp.Compare(a.ID, b.ID) })
 }

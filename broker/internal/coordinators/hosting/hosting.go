@@ -23,6 +23,8 @@ import (
 type Set struct {
 	// OnConfirmed also gets each confirmation of leadership, which share partitions need too.
 	OnConfirmed func(partition.Confirmation)
+	// TakeListFilter becomes that of each coordination.Runtime that is added.
+	TakeListFilter func(wire.Caller) func(kmsg.Response)
 
 	node         *wiring.Node
 	list         []*Coordinator
@@ -63,6 +65,7 @@ func (s *Set) Add(route api.Route, def coordination.Definition, timeout time.Dur
 
 // AddRuntime is Add for a coordinator that has a runtime already.
 func (s *Set) AddRuntime(route api.Route, runtime *coordination.Runtime) *Coordinator {
+	runtime.TakeListFilter = s.TakeListFilter
 	c := &Coordinator{Runtime: runtime, node: s.node, route: route}
 	s.list = append(s.list, c)
 	return c

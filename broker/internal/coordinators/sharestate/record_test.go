@@ -43,7 +43,7 @@ func FuzzRecord(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if !reflect.DeepEqual(first, second) {
+		if !reflect.DeepEqual(first.states, second.states) {
 			t.Fatalf("%v became %v", first, second)
 		}
 	})

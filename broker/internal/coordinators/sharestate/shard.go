@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -42,6 +43,9 @@ type shard struct {
 
 	deletions recentDeletions
 
+	orphans   component.Sweep // removes the state of deleted topics
+	orphansAt clock.Instant   // its next slice, or clock.Never
+
 	staged      map[Key]*State // nil for a deletion
 	stagedBytes int            // at least the size of their records
 	replies     []wire.Reply   // the responses that wait for flush
@@ -50,7 +54,7 @@ type shard struct {
 }
 
 func newShard(cfg Config) *shard {
-	return &shard{cfg: cfg, flushAt: clock.Never}
+	return &shard{cfg: cfg, flushAt: clock.Never, orphansAt: clock.Never}
 }
 
 // Replay implements coordination.Shard.
@@ -70,31 +74,39 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 // SetImage implements coordination.Shard.
 func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at moment, fx *effects) {
 	s.image = image
-	if len(d.Deleted) > 0 {
-		s.removeDeletedTopics(at, fx)
+	if len(d.Deleted) == 0 {
+		return
+	}
+	// The sweep sees only the store, so it begins once the staged changes are replayed.
+	s.flush(at, fx)
+	if s.orphans.Request() {
+		fx.FollowUps = append(fx.FollowUps, s.removeDeletedTopics)
 	}
 }
 
-// removeDeletedTopics deletes the share partitions of the topics that the image lists as deleted. It is not enough that
-// the image lacks a topic, because the image may be stale.
+// removeDeletedTopics deletes the next slice of the share partitions of the topics that the image lists as deleted. It
+// is not enough that the image lacks a topic, because the image may be stale.
 func (s *shard) removeDeletedTopics(at moment, fx *effects) {
-	var keys []Key
-	for _, states := range [...]map[Key]*State{s.store.states, s.staged} {
-		for k := range states { //pawl:unordered sorted below
-			if s.image.Deleted(k.TopicID) {
-				keys = append(keys, k)
-			}
+	found := false
+	Visit(&s.store, &s.orphans, at.Budget, func(k Key) bool {
+		if !s.image.Deleted(k.TopicID) {
+			return true
 		}
-	}
-	slices.SortStableFunc(keys, compareKeys)
-	for _, k := range slices.Compact(keys) {
 		assert.Reached("share coordinator: state of a deleted topic removed")
-		s.stage(k, nil)
+		found = true
 		if s.stagedBytes >= maxStagedBytes {
-			s.flush(at, fx)
+			return false
 		}
+		s.stage(k, nil)
+		return true
+	})
+	if found {
+		s.flush(at, fx)
 	}
-	s.flush(at, fx)
+	s.orphansAt = clock.Never
+	if s.orphans.Running() {
+		s.orphansAt = at.NextSlice()
+	}
 }
 
 // Handle implements coordination.Shard.
@@ -117,10 +129,16 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effec
 }
 
 // NextWake implements coordination.Shard.
-func (s *shard) NextWake() clock.Instant { return s.flushAt }
+func (s *shard) NextWake() clock.Instant { return min(s.flushAt, s.orphansAt) }
 
 // Wake implements coordination.Shard.
-func (s *shard) Wake(at moment, fx *effects) { s.flush(at, fx) }
+func (s *shard) Wake(at moment, fx *effects) {
+	if at.Now >= s.flushAt {
+		s.flush(at, fx)
+	} else {
+		s.removeDeletedTopics(at, fx)
+	}
+}
 
 // lookup returns the latest state of a share partition, or nil if it has none. It fails if the topic has no
 // such partition.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -36,6 +37,7 @@ type State struct {
 // Store holds the state that the records of one partition of Topic describe. The zero value is empty.
 type Store struct {
 	states map[Key]*State
+	keys   component.Index // those of states, encoded
 }
 
 // Replay applies a record. A nil value is a tombstone. Each record holds the whole state of its key, so the
@@ -47,6 +49,7 @@ func (s *Store) Replay(key, value []byte) error {
 	}
 	if value == nil {
 		delete(s.states, k)
+		s.keys.Remove(string(k.encode()))
 		return nil
 	}
 	state, err := decodeState(value)
@@ -56,8 +59,22 @@ func (s *Store) Replay(key, value []byte) error {
 	if s.states == nil {
 		s.states = map[Key]*State{}
 	}
+	if s.states[k] == nil {
+		s.keys.Add(string(k.encode()))
+	}
 	s.states[k] = state
 	return nil
+}
+
+// StateOf returns the state of a share partition, or nil. It is no method, since package broker exports those.
+func StateOf(s *Store, k Key) *State { return s.states[k] }
+
+// Visit passes the next slice of the store's share partitions to visit, like component.Sweep.Advance.
+func Visit(s *Store, sweep *component.Sweep, budget *component.Budget, visit func(Key) bool) (ended bool) {
+	return sweep.Advance(&s.keys, budget, func(encoded string) bool {
+		k, _ := decodeKey([]byte(encoded)) // Replay has encoded it
+		return visit(k)
+	})
 }
 
 // All yields the share partitions in order.

@@ -1,7 +1,6 @@
 package transaction
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,7 +66,7 @@ func (s *shard) describe(id string) Description {
 func DescribeAll(rt *coordination.Runtime) (all []Description) {
 	for active := range rt.ActiveShards() {
 		s := active.Shard.(*shard)
-		for _, id := range slices.Sorted(maps.Keys(s.entries)) {
+		for id := range s.ids.All {
 			all = append(all, s.describe(id))
 		}
 	}

@@ -10,12 +10,13 @@ package transaction
 // expireIDs deletes the transactional ids that have been idle for too long.
 
 import (
+	"cmp"
 	"log/slog"
-	"maps"
 	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -28,6 +29,8 @@ const (
 	// checkRetryDelay is the pause before a check is repeated that could not run, because the cluster time
 	// was unknown or no producer id was available.
 	checkRetryDelay = 250 * time.Millisecond
+	// itemsPerAbort is what the abort of a transaction costs the budget.
+	itemsPerAbort = 10
 	// tombstoneBatchBytes is the size of keys at which a batch of tombstones is closed.
 	tombstoneBatchBytes = 256 << 10
 )
@@ -67,6 +70,10 @@ func (s *shard) abortTimedOut(at moment, fx *effects) {
 		s.Stats.TimedOut++
 		fx.Log(slog.LevelInfo, "aborting timed-out transaction", slog.String("transactional_id", id),
 			slog.Int64("producer_id", int64(st.current.ID)), slog.Int("timeout_ms", int(st.timeoutMillis)))
+		if !at.Budget.Spend(itemsPerAbort) {
+			s.earliestTimeoutScan = at.NextSlice()
+			break
+		}
 	}
 	// Schedule the next scan. prepare has removed the deadlines of the aborted transactions.
 	for _, deadline := range s.deadlines { //pawl:unordered a minimum
@@ -74,38 +81,54 @@ func (s *shard) abortTimedOut(at moment, fx *effects) {
 	}
 }
 
-// expireIDs writes tombstones for the transactional ids that have no transaction in progress, and were last
-// updated at least Config.IDExpiration ago. It is postponed while the wall clock cannot be trusted.
+// idExpiry is the progress of one check for idle ids.
+type idExpiry struct {
+	sweep   component.Sweep
+	count   int    // the ids that it has deleted
+	firstID string // the lowest of them
+}
+
+// expireIDs writes tombstones for the next slice of the transactional ids that have no transaction in progress, and were
+// last updated at least Config.IDExpiration ago. It is postponed while the wall clock cannot be trusted.
 func (s *shard) expireIDs(at moment, fx *effects) {
 	if at.WallUnverified && len(s.entries) > 0 {
 		s.nextExpiryScan = at.Now.Add(checkRetryDelay)
 		return
 	}
-	s.nextExpiryScan = at.Now.Add(s.Config.ExpiryCheckInterval)
+	check := &s.expiry
 	cutoff := at.Time() - record.Timestamp(s.Config.IDExpiration.Milliseconds())
-	expired := keysWhere(s.entries, func(e *entry) bool { return e.isIdle() && e.updatedAt <= cutoff })
-	if len(expired) == 0 {
-		return
-	}
-	assert.Reached("transaction: id expired")
+	s.peakEntries = max(s.peakEntries, len(s.entries))
 	var batch []coordination.Record
 	batchBytes := 0
-	for i, id := range expired {
-		key := encodeKey(id)
-		batch = append(batch, coordination.Record{Key: key})
-		batchBytes += len(key)
-		if batchBytes >= tombstoneBatchBytes || i == len(expired)-1 {
-			fx.Writes = append(fx.Writes, coordination.Write{Records: batch})
-			batch = nil
-			batchBytes = 0
-		}
+	writeBatch := func() {
+		assert.Reached("transaction: id expired")
+		fx.Writes = append(fx.Writes, coordination.Write{Records: batch})
+		s.Stats.ExpiredIDs += int64(len(batch))
+		batch, batchBytes = nil, 0
 	}
-	s.Stats.ExpiredIDs += int64(len(expired))
-	fx.Log(slog.LevelInfo, "transactional ids expired", slog.Int("count", len(expired)), slog.String("transactional_id", expired[0]))
-	// Once the tombstones are replayed, copy the map to release its memory.
-	fx.FollowUps = append(fx.FollowUps, func(moment, *effects) {
-		ids := make(map[string]*entry, len(s.entries)) // a map keeps its peak capacity
-		maps.Copy(ids, s.entries)
-		s.entries = ids
+	ended := check.sweep.Advance(&s.ids, at.Budget, func(id string) bool {
+		if e := s.entries[id]; e.isIdle() && e.updatedAt <= cutoff {
+			key := encodeKey(id)
+			batch, batchBytes = append(batch, coordination.Record{Key: key}), batchBytes+len(key)
+			check.count, check.firstID = check.count+1, cmp.Or(check.firstID, id)
+			at.Budget.Spend(1 + len(key)>>10)
+		}
+		if batchBytes >= tombstoneBatchBytes {
+			writeBatch()
+		}
+		return true
 	})
+	if len(batch) > 0 {
+		writeBatch()
+	}
+	if !ended {
+		s.nextExpiryScan = at.NextSlice()
+		return
+	}
+	s.nextExpiryScan = at.Now.Add(s.Config.ExpiryCheckInterval)
+	if check.count > 0 {
+		fx.Log(slog.LevelInfo, "transactional ids expired", slog.Int("count", check.count), slog.String("transactional_id", check.firstID))
+		fx.FollowUps = append(fx.FollowUps, func(moment, *effects) { s.entries = component.ShrinkMap(s.entries, &s.peakEntries) })
+	}
+	*check = idExpiry{}
 }

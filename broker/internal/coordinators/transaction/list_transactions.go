@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
@@ -14,23 +15,28 @@ import (
 // maxPatternBytes bounds the work of compiling a pattern on the event loop.
 const maxPatternBytes = 4 << 10
 
+type listResponse = kmsg.ListTransactionsResponse
+
 func init() {
 	// listTransactions answers an ordinary request from all of this node's shards. A backup names one shard in a tagged
 	// field, and its request goes to listShard in pause.go.
-	register((*shard).listShard, coordination.Routing[*kmsg.ListTransactionsRequest, *kmsg.ListTransactionsResponse]{
-		All:   listTransactions,
+	register((*shard).listShard, coordination.Routing[*kmsg.ListTransactionsRequest, *listResponse]{
+		All: listTransactions,
+		Merge: func(whole, part *listResponse) {
+			whole.TransactionStates = append(whole.TransactionStates, part.TransactionStates...)
+		},
 		Index: func(r *kmsg.ListTransactionsRequest) (int32, bool) { return backupwire.ShardOf(&r.UnknownTags) },
 	})
 }
 
 // listTransactions lists the ids that pass every given filter: state, producer id,
 // duration (KIP-994) and id pattern (KIP-1152).
-func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsRequest, at moment) *kmsg.ListTransactionsResponse {
-	resp := &kmsg.ListTransactionsResponse{Version: req.Version}
+func listTransactions(req *kmsg.ListTransactionsRequest, at moment) (*listResponse, coordination.Lister[*listResponse]) {
+	resp := &listResponse{Version: req.Version}
 	matchesID, err := idMatcher(req.TransactionalIDPattern)
 	resp.ErrorCode = wire.Code(err)
 	if err != nil {
-		return resp
+		return resp, nil
 	}
 
 	states := map[kmsg.TransactionState]bool{}
@@ -53,18 +59,17 @@ func listTransactions(shards []coordination.Shard, req *kmsg.ListTransactionsReq
 		return producerMatches && stateMatches && durationMatches
 	}
 
-	for _, s := range shards {
-		ids := s.(*shard).entries
-		for _, id := range keysWhere(ids, matches) {
-			if matchesID(id) {
-				e := ids[id]
-				resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
+	return resp, func(listed coordination.Shard, sweep *component.Sweep, budget *component.Budget, part *listResponse) bool {
+		s := listed.(*shard)
+		return sweep.Advance(&s.ids, budget, func(id string) bool {
+			if e := s.entries[id]; matches(e) && matchesID(id) {
+				part.TransactionStates = append(part.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 					TransactionalID: id, ProducerID: int64(e.current.ID), TransactionState: e.status.String(),
 				})
 			}
-		}
+			return true
+		})
 	}
-	return resp
 }
 
 // idMatcher returns a function that reports whether a whole id matches an RE2 pattern.

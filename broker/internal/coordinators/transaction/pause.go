@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
@@ -26,7 +26,11 @@ func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at
 	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
 	switch {
 	case !pauses:
-		return listTransactions([]coordination.Shard{s}, req, at), nil
+		resp, list := listTransactions(req, at)
+		if list != nil {
+			list(s, new(component.Sweep), nil, resp)
+		}
+		return resp, nil
 	case s.image.FeatureLevel() < metadata.LevelObjectStorage:
 		return nil, wire.ErrUnsupportedVersion
 	case millis < 0 || millis > backupwire.MaxPauseMillis:

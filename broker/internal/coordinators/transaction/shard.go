@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -25,6 +26,8 @@ type shard struct {
 	lossEpoch record.LeaderEpoch
 
 	entries     map[string]*entry
+	ids         component.Index          // the keys of entries
+	peakEntries int                      // for component.ShrinkMap
 	initialized map[string]bool          // the ids of entries that have got a new instance since the load; see skipEpochs
 	restored    map[string]Producer      // the owners of the loaded entries that are older than Config.CopiedAt
 	deadlines   map[string]clock.Instant // when the transaction of each id in the Ongoing state times out
@@ -34,6 +37,9 @@ type shard struct {
 	nextExpiryScan     clock.Instant // entries, for idle ids
 	nextTimeoutScan    clock.Instant // deadlines, for timed-out transactions
 	nextCompletionScan clock.Instant // completions, for due retries and waits
+
+	start  component.Sweep // resumes the loaded transactions, before expiry takes over nextExpiryScan
+	expiry idExpiry
 
 	earliestTimeoutScan clock.Instant // the end of the pause after the last scan of deadlines
 
@@ -76,6 +82,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 	}
 	if e.Value == nil {
 		delete(s.entries, id)
+		s.ids.Remove(id)
 		delete(s.initialized, id)
 		delete(s.restored, id)
 		return nil
@@ -83,6 +90,9 @@ func (s *shard) Replay(e coordination.Entry) error {
 	st, err := decodeState(e.Value)
 	if err != nil {
 		return err
+	}
+	if s.entries[id] == nil {
+		s.ids.Add(id)
 	}
 	s.entries[id] = &entry{st, e.Offset}
 	if st.status == prepareCommit {
@@ -102,17 +112,30 @@ func writeState(id string, st state, committed coordination.Operation, at moment
 func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 	s.image = image
 	s.commitPosition = s.replayedEnd // compaction may have removed the last decision
-	s.nextExpiryScan = at.Now.Add(min(s.Config.ExpiryCheckInterval, maxFirstExpiryDelay))
-	for _, id := range keysWhere(s.entries, func(e *entry) bool { return s.Config.CopiedAt > 0 && e.updatedAt < s.Config.CopiedAt }) {
-		s.restored[id] = s.entries[id].afterMarkers().current
-	}
-	for _, id := range keysWhere(s.entries, func(e *entry) bool { return !e.isIdle() }) {
-		if e := s.entries[id]; e.isPrepared() {
+	s.continueStart(at, fx)
+}
+
+// Starting implements coordination.SlicedStarter.
+func (s *shard) Starting() bool { return s.start.Running() }
+
+func (s *shard) continueStart(at moment, fx *effects) {
+	ended := s.start.Advance(&s.ids, at.Budget, func(id string) bool {
+		e := s.entries[id]
+		if s.Config.CopiedAt > 0 && e.updatedAt < s.Config.CopiedAt {
+			s.restored[id] = e.afterMarkers().current
+		}
+		switch {
+		case e.isPrepared():
 			assert.Reached("transaction: markers resumed after a load")
 			s.newCompletion(id, at).start(at, fx)
-		} else {
+		case !e.isIdle():
 			s.setDeadline(id, e.state, at)
 		}
+		return true
+	})
+	s.nextExpiryScan = at.NextSlice()
+	if ended {
+		s.nextExpiryScan = at.Now.Add(min(s.Config.ExpiryCheckInterval, maxFirstExpiryDelay))
 	}
 }
 
@@ -144,6 +167,8 @@ func (s *shard) Wake(at moment, fx *effects) {
 		}
 	case at.Now >= s.nextTimeoutScan:
 		s.abortTimedOut(at, fx)
+	case at.Now >= s.nextExpiryScan && s.Starting():
+		s.continueStart(at, fx)
 	case at.Now >= s.nextExpiryScan:
 		s.expireIDs(at, fx)
 	}

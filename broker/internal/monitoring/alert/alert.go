@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxAlertsPerRule bounds the pending and firing alerts of a rule.
+	// maxAlertsPerRule bounds the pending and firing alerts of a rule. Those of groups without members count separately.
 	maxAlertsPerRule = 20
 	// resolvedRetentionMs is how long a resolved alert is listed and announced.
 	resolvedRetentionMs = 15 * 60_000
@@ -33,6 +33,8 @@ type Input struct {
 	Silences  []health.Silence // that have not expired
 	// Active has the Problem and Count of each alert whose condition holds.
 	Active []health.Alert
+	// EmptyGroups are the groups in Active that have no members.
+	EmptyGroups map[string]bool
 	// Inhibitor returns the key of another alert that explains the given one, or that makes its
 	// condition unknown; otherwise "". An inhibited alert neither fires nor resolves.
 	Inhibitor  func(a *health.Alert) string
@@ -49,7 +51,8 @@ type Manager struct {
 // trackedAlert is an alert with the state that decides when it fires or resolves.
 type trackedAlert struct {
 	health.Alert
-	active bool // the condition held at the last evaluation
+	active       bool // the condition held at the last evaluation
+	ofEmptyGroup bool // its group had no members when the condition last held
 	// sinceChangeMs is the time since active last changed, not counting the time for which the alert was
 	// inhibited. For a resolved alert it is the time since it resolved.
 	sinceChangeMs int64
@@ -91,11 +94,15 @@ func (m *Manager) Evaluate(in Input) []health.Alert {
 // trackActive starts or updates the alerts whose conditions hold, and returns their keys. It ignores disabled
 // rules, and starts no alert for a rule that already has maxAlertsPerRule pending or firing ones.
 func (m *Manager) trackActive(in Input, rules map[health.Kind]health.Rule) map[string]bool {
-	unresolved := map[health.Kind]int{}
+	type quota struct {
+		kind         health.Kind
+		ofEmptyGroup bool
+	}
+	unresolved := map[quota]int{}
 	activeKeys := map[string]bool{}
 	for _, key := range m.sortedKeys() {
 		if state := m.alerts[key]; state.State != health.Resolved {
-			unresolved[state.Kind]++
+			unresolved[quota{state.Kind, state.ofEmptyGroup}]++
 		}
 	}
 	for _, a := range in.Active {
@@ -105,15 +112,17 @@ func (m *Manager) trackActive(in Input, rules map[health.Kind]health.Rule) map[s
 		key := a.Key()
 		state := m.alerts[key]
 		if state == nil || state.State == health.Resolved {
-			if unresolved[a.Kind] >= maxAlertsPerRule {
+			q := quota{a.Kind, in.EmptyGroups[a.Group]}
+			if unresolved[q] >= maxAlertsPerRule {
 				continue
 			}
-			unresolved[a.Kind]++
+			unresolved[q]++
 			state = &trackedAlert{Alert: health.Alert{State: health.Pending, StartsAt: in.Wall}}
 			m.alerts[key] = state
 		}
 		state.Problem = a.Problem
 		state.Count = a.Count
+		state.ofEmptyGroup = in.EmptyGroups[a.Group]
 		activeKeys[key] = true
 	}
 	return activeKeys

@@ -157,6 +157,14 @@ func (c *testCluster) tick(n *testNode) {
 // expect runs for a time, in which the webhook must receive exactly these notifications.
 func (c *testCluster) expect(d time.Duration, want ...string) {
 	c.t.Helper()
+	c.run(d)
+	if !slices.Equal(c.sent, want) {
+		c.t.Fatalf("sent %q, want %q", c.sent, want)
+	}
+}
+
+// run runs for a time, and collects the webhook's notifications in c.sent.
+func (c *testCluster) run(d time.Duration) {
 	c.sent = nil
 	for end := c.now.Add(d); c.now < end; c.now = c.now.Add(time.Second) {
 		for _, n := range c.nodes[1:] {
@@ -164,9 +172,6 @@ func (c *testCluster) expect(d time.Duration, want ...string) {
 				c.tick(n)
 			}
 		}
-	}
-	if !slices.Equal(c.sent, want) {
-		c.t.Fatalf("sent %q, want %q", c.sent, want)
 	}
 }
 

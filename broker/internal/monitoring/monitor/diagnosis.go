@@ -25,6 +25,8 @@ type diagnosis struct {
 	// records that the leader lacks.
 	corrupt  map[replicaID]bool
 	diverged map[replicaID]bool
+	// emptyGroups are the groups with problems that have no members.
+	emptyGroups map[string]bool
 	// dirs has the data directories of the nodes that have several.
 	dirs map[metadata.NodeID]dirList
 }
@@ -56,13 +58,14 @@ type replicaID struct {
 // partitions, because a partition's problem is attributed to the faults found on its nodes.
 func diagnose(v *view, limit int) *diagnosis {
 	d := &diagnosis{
-		view:       v,
-		maxPerKind: limit,
-		byKind:     map[health.Kind]*kindProblems{},
-		nodeFaults: map[nodeFault]bool{},
-		corrupt:    map[replicaID]bool{},
-		diverged:   map[replicaID]bool{},
-		dirs:       map[metadata.NodeID]dirList{},
+		view:        v,
+		maxPerKind:  limit,
+		byKind:      map[health.Kind]*kindProblems{},
+		nodeFaults:  map[nodeFault]bool{},
+		corrupt:     map[replicaID]bool{},
+		diverged:    map[replicaID]bool{},
+		emptyGroups: map[string]bool{},
+		dirs:        map[metadata.NodeID]dirList{},
 	}
 	for _, r := range v.rules {
 		d.byKind[r.Kind] = &kindProblems{}
@@ -91,6 +94,9 @@ func diagnose(v *view, limit int) *diagnosis {
 			d.add(withoutStaleTrailing(v, b.Node, r.Problems)...)
 			symptoms = append(symptoms, r.Symptoms...)
 			d.omitted += r.Omitted
+			for _, group := range r.EmptyGroups {
+				d.emptyGroups[group] = true
+			}
 		}
 	}
 	diagnosePartitions(d)

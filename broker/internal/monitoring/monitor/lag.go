@@ -42,11 +42,13 @@ func recordEnds(commits []groupCommits, highWatermark func(string, int32) int64)
 }
 
 // commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
-// the offsets beyond maxCommitsPerLeader.
+// the offsets beyond maxCommitsPerLeader, first those of groups without members.
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	commits := map[metadata.NodeID][]groupCommits{}
 	counts := map[metadata.NodeID]int{}
-	for _, g := range slices.Concat(s.Groups, s.ShareGroups) {
+	groups := slices.Concat(s.ShareGroups, s.Groups)
+	slices.SortStableFunc(groups, func(a, b telemetry.Group) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
+	for _, g := range groups {
 		name := truncateName(g.ID)
 		for _, o := range g.Offsets {
 			t, ok := s.Image.Topic(o.Topic)

@@ -222,7 +222,7 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	// transitions are the alerts that have fired or resolved since the last tick.
 	transitions := m.alerts.Evaluate(alert.Input{
 		Wall: v.WallMillis, ElapsedMs: elapsed.Milliseconds(), Rules: v.rules, Silences: v.silences,
-		Active: diag.alerts(), Inhibitor: diag.inhibitingAlert, IsNotifier: isNotifier,
+		Active: diag.alerts(), EmptyGroups: diag.emptyGroups, Inhibitor: diag.inhibitingAlert, IsNotifier: isNotifier,
 	})
 	m.localReport.Ballot = m.election.Ballot
 	m.localReport.Digest = m.alerts.Digest()
@@ -262,7 +262,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		DataDir:    m.cfg.DataDir,
 		Values:     m.series.measure(&v.Sample, totalLag(lags), m.hostReport.Connections),
 		Usage:      health.Usage{Topics: busiest(m.traffic.measure(&v.Sample)), Lags: mostBehind(lags)},
-		Events:     m.rebalances.observe(v.Groups),
+		Events:     m.rebalances.observe(&v.Sample),
 		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),
 	}
@@ -271,8 +271,8 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	m.symptoms.observe(v, &m.localReport)
 	warnings := m.predictions.observe(v, commits, &m.localReport)
 	local := m.checks.run(v, &m.hostReport)
-	problems := slices.Concat(local, lagging, warnings)
-	m.localReport.addProblems(fullDirsLast(problems, m.localReport.Dirs))
+	problems := slices.Concat(local, lagging, warnings, abandonedGroups(v))
+	m.localReport.addGroupProblems(v, fullDirsLast(problems, m.localReport.Dirs), commits)
 	if v.controller == v.Node {
 		m.localReport.SilentVoters = silentVoters(v)
 	}

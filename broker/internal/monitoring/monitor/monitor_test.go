@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -185,6 +186,33 @@ func TestLagAndRebalancesCrossNodes(t *testing.T) {
 	}
 	c.set(health.RulesSetting, "consumer-lag.threshold=399")
 	c.expect(long, `consumer-lag/group "<b>\n?" firing`)
+}
+
+func TestAbandonedGroupsDoNotDisplaceTheLagAlertOfALiveOne(t *testing.T) {
+	offsets := []telemetry.GroupOffset{{Topic: "orders", Offset: 100}}
+	// The sizes exceed the alerts of a rule, the problems of a report, and the offsets for one leader.
+	for _, abandoned := range []int{maxReportedPerKind / 2, maxReportedPerKind, maxCommitsPerLeader} {
+		c := newCluster(t, 1)
+		s := &c.nodes[3].sample
+		s.Partitions = []telemetry.Partition{{Topic: "orders", Leader: true, HighWatermark: 500, RetentionBytes: -1, RetentionMillis: -1}}
+		c.set(health.RulesSetting, "consumer-lag.threshold=399,consumer-lag.for=10s")
+		for i := range abandoned {
+			s.Groups = append(s.Groups, telemetry.Group{ID: fmt.Sprint("abandoned-", i), Offsets: offsets})
+			s.ShareGroups = append(s.ShareGroups, telemetry.Group{ID: fmt.Sprint("queue-", i), Share: true, Offsets: offsets})
+		}
+		s.ShareGroups = s.ShareGroups[:min(abandoned, maxReportedPerKind)]
+		c.run(30 * time.Second)
+		s.Groups = append(s.Groups, telemetry.Group{ID: "live", Members: 1, Offsets: offsets})
+		s.ShareGroups = append(s.ShareGroups, telemetry.Group{ID: "workers", Share: true, Offsets: offsets})
+		s.Shares.ConsumingGroups = []string{"workers"}
+		c.run(30 * time.Second)
+		for _, group := range []string{"live", "workers"} {
+			fires := func(a health.Alert) bool { return a.Group == group && a.State == health.Firing }
+			if !slices.ContainsFunc(c.nodes[2].status.Alerts, fires) {
+				t.Errorf("beside %d abandoned groups, no alert fires for %s", abandoned, group)
+			}
+		}
+	}
 }
 
 func TestStoppedShareGroupLagsAndLosesRecords(t *testing.T) {

@@ -9,6 +9,9 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+// maxRebalanceAgeMillis keeps a group that returns to a partial sample from repeating the events of its history.
+const maxRebalanceAgeMillis = 60_000
+
 // rebalanceTracker turns the rebalances of this coordinator's groups into events.
 type rebalanceTracker struct {
 	latest map[string]wire.Rebalance // by group, at the last tick
@@ -16,10 +19,11 @@ type rebalanceTracker struct {
 
 // observe returns an event for each rebalance since the last call. It returns at most maxEventsPerKind, and
 // reserves the last of those for a count of the omitted rebalances.
-func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Event) {
+func (t *rebalanceTracker) observe(s *telemetry.Sample) (events []health.Event) {
 	latest := map[string]wire.Rebalance{}
 	omitted := 0
-	for _, g := range groups {
+	isPartial := len(s.Groups) < s.GroupCounts.Total
+	for _, g := range s.Groups {
 		if len(g.Rebalances) == 0 {
 			continue
 		}
@@ -28,6 +32,9 @@ func (t *rebalanceTracker) observe(groups []telemetry.Group) (events []health.Ev
 		// previous call saw. If that is not in the list, Index returns -1 and all are new.
 		lastSeen := slices.Index(g.Rebalances, t.latest[g.ID])
 		for _, r := range g.Rebalances[lastSeen+1:] {
+			if isPartial && lastSeen < 0 && r.At < s.WallMillis-maxRebalanceAgeMillis {
+				continue
+			}
 			if len(events) == maxEventsPerKind-1 {
 				omitted++
 				continue

@@ -42,6 +42,8 @@ type report struct {
 
 	// Problems are those that only the sender can see.
 	Problems []health.Problem `json:"problems,omitempty"`
+	// EmptyGroups are the groups in Problems that have no members.
+	EmptyGroups []string `json:"emptyGroups,omitempty"`
 	// Omitted counts the problems that were left out because of a size limit.
 	Omitted      int              `json:"omitted,omitempty"`
 	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
@@ -83,6 +85,7 @@ func (r report) encode(maxBytes int) []byte {
 		}
 		shrunk := halve(&r.Usage.Topics) || halve(&r.Usage.Lags) ||
 			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) ||
+			halve(&r.EmptyGroups) ||
 			halve(&r.Dirs) || halve(&r.PeerFailures) || halve(&r.Symptoms)
 		if !shrunk {
 			return nil

@@ -2,10 +2,6 @@
 package sharenode
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
@@ -25,18 +21,18 @@ import (
 
 // Component holds the share partitions and the share coordinator of one node.
 type Component struct {
-	Manager *share.Manager
+	Manager     *share.Manager
+	Coordinator *hosting.Coordinator
 
-	node        *wiring.Node
-	acls        *admission.ACLs
-	coordinator *hosting.Coordinator
+	node *wiring.Node
+	acls *admission.ACLs
 }
 
 // New adds the coordinator to coordinators, and registers the handlers.
 func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchMaxBytes int64) (*Component, wiring.Hooks) {
 	c := &Component{node: n, acls: acls}
 	definition := sharestate.Definition(sharestate.Config{Linger: n.Duration("share.coordinator.append.linger.ms")})
-	c.coordinator = coordinators.Add(api.ShareCoordinator, definition,
+	c.Coordinator = coordinators.Add(api.ShareCoordinator, definition,
 		n.Duration("share.coordinator.write.timeout.ms"), n.Config.Int("share.coordinator.load.buffer.size"))
 
 	cfg := share.Config{Self: n.ID, FetchMaxBytes: fetchMaxBytes, LeaderLog: n.Table.LeaderLog, ReadRemote: n.Table.ReadRemote}
@@ -99,17 +95,14 @@ func (c *Component) flush() bool {
 
 // Stores yields the coordinator's active shards, in partition order.
 func (c *Component) Stores(yield func(storage.LogID, record.LeaderEpoch, *sharestate.Store)) {
-	for s := range c.coordinator.ActiveShards() {
+	for s := range c.Coordinator.ActiveShards() {
 		yield(s.Log, s.Epoch, sharestate.StoreOf(s.Shard))
 	}
 }
 
-func (c *Component) sample(s *telemetry.Sample, detail telemetry.Detail) {
+func (c *Component) sample(s *telemetry.Sample, _ telemetry.Detail) {
 	s.Shares = c.samplePartitions()
 	s.Limits = append(s.Limits, c.Manager.Limits()...)
-	if detail&telemetry.WithGroups != 0 {
-		s.ShareGroups = c.sampleGroups()
-	}
 }
 
 // samplePartitions summarizes the share partitions that this node leads.
@@ -123,6 +116,9 @@ func (c *Component) samplePartitions() telemetry.Shares {
 		DeadLetterFailures: stats.DeadLetterFailures, StateWriteFailures: stats.StateWriteFailures, SessionsRejected: stats.SessionsRejected,
 	}
 	for _, p := range sample.Partitions {
+		if n := len(s.ConsumingGroups); n == 0 || s.ConsumingGroups[n-1] != p.Group {
+			s.ConsumingGroups = append(s.ConsumingGroups, p.Group)
+		}
 		s.Locked += p.Acquired
 		s.PendingDeadLetters += p.PendingDeadLetters
 		if p.DeadLetterError != "" {
@@ -133,30 +129,4 @@ func (c *Component) samplePartitions() telemetry.Shares {
 		}
 	}
 	return s
-}
-
-// sampleGroups returns the progress of the share groups, in the form of committed offsets: a partition's start
-// offset plus the number of finished records after it. It asks the share coordinator, because a leader forgets a
-// share partition when its consumers stop, which is when its lag matters most.
-func (c *Component) sampleGroups() (groups []telemetry.Group) {
-	image := c.node.Image()
-	offsets := map[string][]telemetry.GroupOffset{} // by group
-	c.Stores(func(_ storage.LogID, _ record.LeaderEpoch, store *sharestate.Store) {
-		for key, state := range store.All() {
-			if topic, exists := image.LiveTopicByID(key.TopicID); exists && state.StartOffset >= 0 {
-				offsets[key.Group] = append(offsets[key.Group], telemetry.GroupOffset{
-					Topic: topic.Name, Partition: key.Partition, CommitMillis: int64(state.WrittenAt),
-					Offset: int64(state.StartOffset) + int64(max(state.DeliveryCompleteCount, 0)),
-				})
-			}
-		}
-	})
-	for _, id := range slices.Sorted(maps.Keys(offsets)) {
-		//pawl:total-order a share partition belongs to one shard
-		slices.SortFunc(offsets[id], func(a, b telemetry.GroupOffset) int {
-			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
-		groups = append(groups, telemetry.Group{ID: id, Share: true, Offsets: offsets[id]})
-	}
-	return groups
 }

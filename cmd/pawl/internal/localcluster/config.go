@@ -50,6 +50,7 @@ func (c Config) allSettings() []string {
 		fmt.Sprint("default.replication.factor=", replicas),
 		fmt.Sprint("min.insync.replicas=", (replicas+1)/2),
 		"group.initial.rebalance.delay.ms=0",
+		"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0", "group.streams.assignment.interval.ms=0",
 		"pawl.recovery.wait.ms=0", // no fault here loses synced data
 		"group.consumer.heartbeat.interval.ms=500",
 		"offsets.topic.num.partitions=3",

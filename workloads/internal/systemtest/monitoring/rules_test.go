@@ -33,6 +33,7 @@ var alertInputs = map[string][]input{
 	"PawlRecordsSetAside":         {{"pawl_health_problems", `kind="records-set-aside"`, "0+0", "1+0"}},
 	"PawlStrayLog":                {{"pawl_health_problems", `kind="stray-log"`, "0+0", "1+0"}},
 	"PawlOtherHistoryInStore":     {{"pawl_health_problems", `kind="store-shared"`, "0+0", "1+0"}},
+	"PawlAbandonedGroups":         {{"pawl_health_problems", `kind="abandoned-groups"`, "0+0", "1+0"}},
 	"PawlLimitNear":               {{"pawl_health_problems", `kind="limit-near"`, "0+0", "1+0"}},
 	"PawlDeadLettersBlocked":      {{"pawl_health_problems", `kind="dead-letters-blocked"`, "0+0", "1+0"}},
 	"PawlObjectStoreFailing":      {{"pawl_remote_failing_seconds", "", "2+0", "0+60"}},

@@ -78,6 +78,7 @@ var coordinatorSettings = []string{
 	"transaction.state.log.num.partitions=1",
 	"group.initial.rebalance.delay.ms=0",
 	"group.streams.initial.rebalance.delay.ms=0",
+	"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0", "group.streams.assignment.interval.ms=0",
 }
 
 var shareSettings = []string{
@@ -98,7 +99,7 @@ var securitySettings = []string{
 // KafkaSettings remove delays that would make Kafka's responses depend on timing.
 var KafkaSettings = []string{
 	"controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0", "share.coordinator.append.linger.ms=0",
-	"group.share.assignment.interval.ms=0", "group.share.assignor.offload.enable=false",
-	"group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false",
-	"group.streams.assignment.interval.ms=0", "group.streams.assignor.offload.enable=false",
+	"group.share.assignor.offload.enable=false",
+	"group.consumer.assignor.offload.enable=false",
+	"group.streams.assignor.offload.enable=false",
 }
