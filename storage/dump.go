@@ -32,6 +32,18 @@ func Dump(fsys vfs.FS, name string, w io.Writer, describeQuorum func([]byte) str
 		marker, _ := decodeCleanMarker(b)
 		_, err = fmt.Fprintf(w, "clean: journal ends with group %d, quorum with group %d\n", marker.journal, marker.quorum)
 		return err
+	case name == journalDir: // the marker of a journal on another volume, which is text
+		b, err := checkpoint.Read(fsys, name)
+		if err == nil {
+			_, err = w.Write(b)
+		}
+		return err
+	case name == syncedGroupName:
+		b, err := readAll(fsys, name)
+		if err == nil {
+			_, err = fmt.Fprintf(w, "the journal is synced through group %d\n", decodeSyncedGroup(b))
+		}
+		return err
 	case strings.HasSuffix(name, ".index"):
 		return dumpIndex(fsys, name, w)
 	case strings.HasSuffix(name, ".log"):

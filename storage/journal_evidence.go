@@ -13,13 +13,14 @@ import (
 // journal, so that a scan can tell lost groups from groups that were never written. marker is the
 // clean-shutdown marker, and is zero unless clean is set.
 func journalStart(fsys vfs.FS, c decodedCheckpoint, marker cleanMarker, clean bool) (journal.From, error) {
-	// The checkpoint and the marker each name a group that was synced. The marker's is also the journal's
-	// last (Exact), unless the marker is older than the checkpoint.
-	from := journal.From{
-		Seq:     c.firstJournalFile,
-		Durable: max(marker.journal, c.lastGroup),
-		Exact:   clean && marker.journal >= c.lastGroup,
+	synced, err := readSyncedGroup(fsys)
+	if err != nil {
+		return journal.From{}, err
 	}
+	// The checkpoint, the marker and syncedGroupName each name a group that was synced. The marker's is also the
+	// journal's last (Exact), unless the marker is older than one of the others.
+	from := journal.From{Seq: c.firstJournalFile, Durable: max(marker.journal, c.lastGroup, synced)}
+	from.Exact = clean && marker.journal == from.Durable
 	if from.Durable > 0 {
 		return from, nil
 	}

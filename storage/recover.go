@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -27,6 +28,9 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := completeSalvage(fsys); err != nil {
 		return nil, recovered, err
 	}
+	if err := journaldir.Of(fsys).Prepare(); err != nil {
+		return nil, recovered, err
+	}
 	checkpointPayload, err := checkpoint.Read(fsys, checkpointName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -45,12 +49,18 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	from := replayed.from
 	from.Buffer = &journal.Buffer{Map: true} // for both readings of the journal
 	defer from.Buffer.Release()
+	if err := moveJournal(fsys, from); err != nil {
+		return nil, recovered, withJournalPath(fsys, err)
+	}
 	logJournal, err := replayed.openJournal(cfg.journalConfig(), from)
 	if err != nil {
-		return nil, recovered, err
+		return nil, recovered, withJournalPath(fsys, err)
 	}
 	logFiles, err := replayed.finish(logJournal.Seq(), logJournal.Pos())
 	if err != nil {
+		return nil, recovered, withJournalPath(fsys, err)
+	}
+	if err := claimJournal(fsys, logJournal); err != nil {
 		return nil, recovered, err
 	}
 	recovered.Clean = replayed.hasMarker && replayed.marker.journal == logJournal.Last() // otherwise the marker is stale

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
@@ -474,6 +475,9 @@ func (l *replayedLog) skipRecord(rec journalRecord) {
 // replayReadOnly replays the journal over the checkpoint in memory. It returns nil for a
 // directory in which no store was opened yet.
 func replayReadOnly(fsys vfs.FS) (*replay, error) {
+	if err := journaldir.Of(fsys).Locate(); err != nil {
+		return nil, err
+	}
 	payload, err := checkpoint.Read(fsys, checkpointName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, requireUnused(fsys)
@@ -487,8 +491,8 @@ func replayReadOnly(fsys vfs.FS) (*replay, error) {
 	}
 	end, err := journal.Scan(fsys, journalDir, r.from, r.applyGroup)
 	if err != nil {
-		return nil, err
+		return nil, withJournalPath(fsys, err)
 	}
 	_, err = r.finish(end.Seq, end.Pos)
-	return r, err
+	return r, withJournalPath(fsys, err)
 }

@@ -16,7 +16,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -77,6 +79,9 @@ func nextSalvageDir(fsys vfs.FS) (string, error) {
 
 // resetStagingDir durably creates the directories of a store and an empty staging directory.
 func resetStagingDir(fsys vfs.FS) error {
+	if err := journaldir.Of(fsys).Own(); err != nil {
+		return err
+	}
 	for _, dir := range []string{logsDir, journalDir, salvagedDir, stagingDir} {
 		if err := fsys.Mkdir(dir); err != nil {
 			return fmt.Errorf("create %s: %w", dir, err)
@@ -120,6 +125,9 @@ func completeSalvage(fsys vfs.FS) error {
 		return err
 	}
 	assert.Reached("storage: salvage committed")
+	if err := journaldir.Of(fsys).Own(); err != nil {
+		return err
+	}
 	if err := fsys.Mkdir(m.dir); err != nil {
 		return fmt.Errorf("create %s: %w", m.dir, err)
 	}
@@ -183,7 +191,11 @@ func installStaged(fsys vfs.FS, keptDir string) error {
 
 // moveIfPresent renames a file unless it is gone.
 func moveIfPresent(fsys vfs.FS, from, to string) error {
-	if err := fsys.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := fsys.Rename(from, to)
+	if errors.Is(err, syscall.EXDEV) {
+		err = moveAcrossVolumes(fsys, from, to)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("move %s to %s: %w", from, to, err)
 	}
 	return nil

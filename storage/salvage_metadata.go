@@ -195,6 +195,10 @@ func metadataOf(log *Log) *logMetadata {
 // unusable, it reads the newest files that are numbered consecutively.
 func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *DamageError) error {
 	marker, clean := readCleanMarker(fsys)
+	synced, err := readSyncedGroup(fsys)
+	if err != nil {
+		return err
+	}
 	fsys = tolerantFS{fsys}
 	if first == 0 {
 		seqs, err := journal.Files(fsys, journalDir)
@@ -215,10 +219,10 @@ func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *Dam
 		return err
 	}
 	// The journal may have lost its end, unless the clean-shutdown marker names the last group read.
-	if !clean || marker.journal != m.lastGroup {
+	if !clean || marker.journal != m.lastGroup || synced > m.lastGroup {
 		m.recordMissingGroups()
 	}
-	m.lastGroup = max(m.lastGroup, marker.journal)
+	m.lastGroup = max(m.lastGroup, marker.journal, synced)
 	return nil
 }
 

@@ -69,6 +69,9 @@ func (c *coder) resultField(field jobfield.Set, log storage.LogID, r *job.Result
 	case jobfield.Space:
 		number(c, &r.Space.Total)
 		number(c, &r.Space.Free)
+	case jobfield.JournalSpace:
+		number(c, &r.JournalSpace.Total)
+		number(c, &r.JournalSpace.Free)
 	case jobfield.SetAside:
 		if optional(c, &r.SetAside) {
 			number(c, &r.SetAside.Files)

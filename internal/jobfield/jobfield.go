@@ -30,4 +30,5 @@ const (
 	Listed
 	Copied // with Batch
 	SetAside
+	JournalSpace
 )

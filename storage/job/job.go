@@ -83,4 +83,6 @@ type Result struct {
 	Listed     *storage.BatchList         // ListBatches
 	Copied     *CopiedRecords             // CopyRecords
 	SetAside   *SetAsideSummary           // Space
+
+	JournalSpace vfs.Space // Space: of the journal volume
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/internal/jobfield"
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -102,6 +103,7 @@ func (Upgrade) run(h *Holder, _ *Result) { h.store().Upgrade() }
 // Space measures the disk. The result is zero if its size is unknown.
 type Space struct {
 	ListSetAside bool // also set Result.SetAside, unless that directory is unreadable
+	Journal      bool // also set Result.JournalSpace
 }
 
 // SetAsideSummary describes the files in storage.SetAsideDir.
@@ -113,10 +115,14 @@ type SetAsideSummary struct {
 func (Space) Lane() Lane     { return Reads }
 func (Space) String() string { return "measure space" }
 func (j Space) spec() spec {
+	sets := jobfield.Space
 	if j.ListSetAside {
-		return spec{sets: jobfield.Space | jobfield.SetAside}
+		sets |= jobfield.SetAside
 	}
-	return spec{sets: jobfield.Space}
+	if j.Journal {
+		sets |= jobfield.JournalSpace
+	}
+	return spec{sets: sets}
 }
 func (j Space) run(h *Holder, r *Result) {
 	if j.ListSetAside {
@@ -126,10 +132,17 @@ func (j Space) run(h *Holder, r *Result) {
 			r.SetAside = &SetAsideSummary{}
 		}
 	}
-	r.Space, r.Err = vfs.SpaceOf(h.fs)
-	if errors.Is(r.Err, errors.ErrUnsupported) {
-		r.Space, r.Err = vfs.Space{}, nil
+	r.Space, r.Err = zeroIfUnknown(vfs.SpaceOf(h.fs))
+	if j.Journal && r.Err == nil {
+		r.JournalSpace, r.Err = zeroIfUnknown(journaldir.Of(h.fs).VolumeSpace())
 	}
+}
+
+func zeroIfUnknown(space vfs.Space, err error) (vfs.Space, error) {
+	if errors.Is(err, errors.ErrUnsupported) {
+		return vfs.Space{}, nil
+	}
+	return space, err
 }
 
 // Close writes a checkpoint and the clean-shutdown marker. It must be the last job.

@@ -59,6 +59,8 @@ type Journal struct {
 
 	syncedSize int64 // a size that the file is known to have durably, as written in its header sector
 
+	onSync func(group uint64) // see OnSync; may be nil
+
 	mu       sync.Mutex
 	oldFiles []Seq // earlier files that recovery may need, ascending; guarded by mu
 	spares   []Seq // obsolete files kept for reuse; guarded by mu
@@ -218,6 +220,9 @@ func (j *Journal) Sync() error {
 		return j.fail(err)
 	}
 	j.durableGroup = through
+	if j.onSync != nil {
+		j.onSync(through)
+	}
 	// Record the size that is now durable, so that recovery can detect a file that has lost its end.
 	// Without preallocation the size changes with every group, so it is not recorded.
 	if j.size != j.syncedSize && j.cfg.GrowBytes > 0 {
@@ -227,6 +232,9 @@ func (j *Journal) Sync() error {
 	}
 	return nil
 }
+
+// OnSync makes every later Sync call f with the last durable group, before it returns.
+func (j *Journal) OnSync(f func(group uint64)) { j.onSync = f }
 
 // Rotate syncs the journal and starts the next file. If the current file has no groups, Rotate does nothing
 // unless there is a spare file, which may have more preallocated space. On ErrNoSpace the journal continues

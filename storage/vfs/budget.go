@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 )
@@ -40,7 +43,7 @@ type fileUsage struct {
 // counts file lengths, not blocks, beginning with the files that exist. If those
 // exceed the budget, the disk is reported full but takes another 16 MiB.
 //
-// Files must change only through the result, directories must not be renamed,
+// Files must change only through the result,
 // and calls on one name must not overlap; a Cache on top ensures the last.
 func WithBudget(fsys FS, maxBytes int64) (FS, error) {
 	b := &budgetFS{FS: fsys, maxBytes: maxBytes, limit: maxBytes, files: map[string]*fileUsage{}}
@@ -135,6 +138,13 @@ func (b *budgetFS) Rename(from, to string) error {
 	if u := b.files[from]; u != nil {
 		b.files[to] = u
 		delete(b.files, from)
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.files)) { // from may be a directory
+		if rest, ok := strings.CutPrefix(name, from+"/"); ok {
+			b.files[path.Join(to, rest)] = b.files[name]
+			delete(b.files, name)
+		}
 	}
 	return nil
 }

@@ -87,3 +87,24 @@ func TestBudgetBelowExistingData(t *testing.T) {
 		t.Fatalf("after the overdraft: %v", err)
 	}
 }
+
+func TestBudgetFollowsARenamedDirectory(t *testing.T) {
+	fsys, err := vfs.WithBudget(vfs.OS(t.TempDir()), 1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fsys.Mkdir("a"); err != nil {
+		t.Fatal(err)
+	}
+	f, err := fsys.Create("a/file")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt(make([]byte, 600), 0)
+	if err := errors.Join(err, f.Close(), fsys.Rename("a", "b"), fsys.Remove("b/file")); err != nil {
+		t.Fatal(err)
+	}
+	if space, err := vfs.SpaceOf(fsys); err != nil || space.Free != 1000 {
+		t.Errorf("%d bytes are free, want 1000: %v", space.Free, err)
+	}
+}

@@ -90,6 +90,9 @@ func (c *Cache) Close() (err error) {
 	return err
 }
 
+// Unwrap returns the underlying FS.
+func (c *Cache) Unwrap() FS { return c.fs }
+
 // Space forwards SpaceOf.
 func (c *Cache) Space() (Space, error) { return SpaceOf(c.fs) }
 

@@ -11,12 +11,14 @@ import (
 type concurrent interface{ concurrency() int }
 
 func (*osFS) concurrency() int       { return runtime.GOMAXPROCS(0) }
-func (c *Cache) concurrency() int    { return concurrencyOf(c.fs) }
 func (b *budgetFS) concurrency() int { return concurrencyOf(b.FS) }
 
 func concurrencyOf(fsys FS) int {
-	if c, ok := fsys.(concurrent); ok {
-		return c.concurrency()
+	switch fsys := fsys.(type) {
+	case concurrent:
+		return fsys.concurrency()
+	case interface{ Unwrap() FS }:
+		return concurrencyOf(fsys.Unwrap())
 	}
 	return 1
 }

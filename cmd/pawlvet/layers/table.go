@@ -17,7 +17,7 @@ var layers = []layer{
 	// Raft, which knows neither Kafka nor files.
 	{"consensus", `broker/quorum/...`},
 	// Blocking I/O that knows nothing of brokers, topics or clients.
-	{"storage", `storage/...`},
+	{"storage", `storage/... internal/journaldir`},
 	// The simulator's time, disks and network, which know nothing of what runs on them.
 	{"devices", `sim/digest sim/kernel sim/simdisk sim/simnet internal/objstore/simstore`},
 	{"metadata", `broker/metadata/... internal/link/linkwire internal/storeclaim`},
@@ -40,7 +40,7 @@ var layers = []layer{
 	{"simulator", `sim/...`},
 	// Real time, sockets, files and processes.
 	{hostLayer, `broker/host/... broker/peer/... broker/security/... broker/standalone/... broker/tcp/... internal/descriptors
-		broker/internal/socket
+		broker/internal/socket internal/journaldir/osmount
 		internal/kclient/franz internal/longtest internal/objstore/azure internal/objstore/backend/... internal/objstore/internal/transfer
 		internal/ports internal/process internal/procstat internal/rudehttp maelstrom/... workloads/kafkaclient workloads/load/...`},
 	{"HTTP servers", `broker/admin/... broker/internal/httpproxy/... broker/internal/registry/registryhttp
