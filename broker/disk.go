@@ -50,7 +50,7 @@ func (n *Node) jobDone(res *job.Result) {
 	d.JobDone(res)
 	if res.Fatal() && d.Online() {
 		// If the error reports corruption, add how the operator can recover from it.
-		err := adviseMetadataLoss(adviseSalvage(*res, d.Path))
+		err := adviseMetadataLoss(adviseSalvage(*res, n.pathsToSalvage(d, res.Err)))
 		n.failDir(d, fmt.Errorf("%v: %w", res.Job, err))
 		if n.phase == stopped {
 			return

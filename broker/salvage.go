@@ -1,10 +1,14 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path"
+	"strings"
 
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -15,7 +19,23 @@ func adviseSalvage(res job.Result, dir string) error {
 	if j, ok := res.Job.(job.Recover); ok && !j.Salvage && storage.Salvageable(res.Err) {
 		return fmt.Errorf("%w; to rebuild a corrupt directory from its intact records, run: pawl recover logs --data-dir %s", res.Err, dir)
 	}
+	if errors.Is(res.Err, journaldir.ErrUnmounted) {
+		return fmt.Errorf("%w; if it is lost, run: pawl recover logs --data-dir %s", res.Err, dir)
+	}
 	return res.Err
+}
+
+// pathsToSalvage returns the --data-dir for a directory that has failed to recover. A journal volume, also a former one,
+// serves all directories, and only the first tells which partitions have other replicas.
+func (n *Node) pathsToSalvage(failed *logdir.Dir, err error) string {
+	if failed.JournalPath == "" && !errors.Is(err, journaldir.ErrUnmounted) {
+		return failed.Path
+	}
+	var paths []string
+	for _, d := range n.dirs.All {
+		paths = append(paths, d.Path)
+	}
+	return strings.Join(paths, ",")
 }
 
 // logSalvage logs an error if recovery had to salvage the logs.

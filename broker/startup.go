@@ -28,7 +28,8 @@ func (n *Node) openDirs() {
 	for i, d := range append([]Dir{{Path: cfg.DataDir, ID: cfg.DataDirID}}, cfg.MoreDirs...) {
 		dirs = append(dirs, logdir.New(logdir.Config{
 			Index: job.Dir(i), Path: d.Path, ID: d.ID, MetadataOnly: i == 0 && cfg.MetadataOnly, CheckpointBytes: cfg.CheckpointBytes,
-			MinStall: 2 * cfg.duration("pawl.session.min.timeout.ms"), MaxStall: cfg.duration("broker.session.timeout.ms"),
+			JournalPath: cfg.Broker.Text("pawl.journal.dir"),
+			MinStall:    2 * cfg.duration("pawl.session.min.timeout.ms"), MaxStall: cfg.duration("broker.session.timeout.ms"),
 		}, logdir.Env{Submit: n.env.Disk.Submit, JobHeld: n.env.JobHeld, Now: n.env.Clock.Now, Log: n.log}))
 	}
 	n.dirs = logdir.NewSet(cfg.ID, dirs)

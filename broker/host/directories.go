@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/journaldir/osmount"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -202,7 +203,7 @@ func checkNotMoved(roots []string) error {
 	expectedIn, foreign := map[string]string{}, make([][]string, len(roots))
 	for i, root := range roots {
 		var missing []string
-		missing, foreign[i] = storage.UnmatchedSegments(ReadOnly(root))
+		missing, foreign[i] = storage.UnmatchedSegments(osmount.New(root, ReadOnly))
 		for _, name := range missing {
 			expectedIn[name] = root
 		}

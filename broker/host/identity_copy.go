@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"syscall"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -100,8 +101,11 @@ func writeBackup(fsys vfs.FS, id Identity) error {
 
 // hasData reports whether a store has written to the directory.
 func hasData(fsys vfs.FS) (bool, error) {
-	for _, dir := range []string{"quorum", "journal", "logs"} {
+	for _, dir := range []string{"quorum", journaldir.Name, "logs"} {
 		names, err := fsys.List(dir)
+		if dir == journaldir.Name && errors.Is(err, syscall.ENOTDIR) { // the journal is on another volume
+			return true, nil
+		}
 		if err != nil {
 			return false, err
 		}

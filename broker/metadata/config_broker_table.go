@@ -236,6 +236,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Doc: "Default for the topic setting of the same name."},
 	{Name: "pawl.history.max.bytes", Type: LongConfig, Default: "67108864", Check: between(1<<20, 1<<30), ReadOnly: true,
 		Doc: "Size limit of the monitoring history, in bytes. It is lowered to 1/128 of the disk, but not below 1 MiB."},
+	{Name: "pawl.journal.dir", Type: StringConfig, Null: true, ReadOnly: true,
+		Doc: "A directory on another volume for the journals of all data directories. If it is not set, each keeps its own. A start moves the journals after a change."},
 	{Name: "pawl.lease.ms", Type: IntConfig, Default: "500", Check: between(0, 500), ReadOnly: true,
 		Doc: "How long a heartbeat lets a broker serve reads without a round trip, in milliseconds. With 0, reads do not depend on clocks."},
 	{Name: "pawl.log.level", Type: StringConfig, Default: "INFO", Check: checkLogLevel, ReadOnly: true,

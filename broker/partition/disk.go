@@ -67,7 +67,7 @@ func (g *diskGuard) measure(now clock.Instant, out *Out) {
 	for _, d := range g.Dirs {
 		if now >= d.Space.NextMeasurement() {
 			d.Space.BeginMeasurement(now)
-			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{ListSetAside: d.MayHaveSetAside()}))
+			out.Jobs = append(out.Jobs, job.In(d.Index, job.Space{ListSetAside: d.MayHaveSetAside(), Journal: d.JournalPath != ""}))
 		}
 	}
 }
@@ -90,6 +90,8 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 	wasFull := space.Full()
 	if res.Err != nil {
 		res.Space.Total, res.Space.Free = space.Total(), space.Free()
+	} else {
+		space.JournalMeasured(res.JournalSpace.Total, res.JournalSpace.Free)
 	}
 	space.EndMeasurement(res.Space.Total, res.Space.Free)
 	// While this disk is low on space, or any broker's is full, retention runs within a second. Another broker's disk
@@ -98,6 +100,12 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 		g.maintenance.retentionAt = min(g.maintenance.retentionAt, at.Now.Add(time.Second))
 	}
 	if space.Full() == wasFull {
+		return
+	}
+	if j := space.Journal(); j.Full {
+		assert.Reached("partition: reserve of the journal volume reached")
+		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "disk full; rejecting produce requests until the journal volume has space",
+			Attrs: append(dir.DiskAttrs(), slog.Int64("free_bytes", j.Free), slog.Int64("reserve_bytes", j.Reserve))})
 		return
 	}
 	level, text := slog.LevelInfo, "disk is no longer full; accepting produce requests"
@@ -117,7 +125,10 @@ func (g *diskGuard) checkProduce(p *local.Partition, internal bool) error {
 		return fmt.Errorf("%w: the replica is switching to another directory", wire.ErrStorage)
 	}
 	fullBroker := metadata.NoNode
-	if !g.SpaceOf(p).AllowsWrite(internal) {
+	if space := g.SpaceOf(p); !space.AllowsWrite(internal) {
+		if space.Journal().Full {
+			return fmt.Errorf("disk full on broker %d (add space to the volume of pawl.journal.dir): %w", g.Node.Self, storage.ErrNoSpace)
+		}
 		fullBroker = g.Node.Self
 	} else if !internal && g.FullBrokers > 0 {
 		p.Replica.EachFollower(func(f replica.FollowerStatus) {

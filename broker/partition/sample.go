@@ -119,6 +119,9 @@ func (t *Table) Sample(s *telemetry.Sample, detail telemetry.Detail) {
 	s.Dirs = make([]telemetry.Dir, len(t.catalog.Dirs))
 	for i, dir := range t.catalog.Dirs {
 		s.Dirs[i] = sampleDir(dir)
+		if j := dir.Space.Journal(); i == 0 { // the first directory is always online
+			s.Journal = telemetry.Dir{Path: dir.JournalPath, TotalBytes: j.Total, FreeBytes: j.Free, ReserveBytes: j.Reserve, Full: j.Full}
+		}
 	}
 	for _, m := range t.mover.Futures {
 		s.Dirs[m.Target.Index].FutureReplicas++

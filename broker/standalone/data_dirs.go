@@ -9,19 +9,23 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/internal/descriptors"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // dataDirs are the data directories of a broker, indexed by job.Dir. The first holds the metadata log: the
 // broker cannot run without it, but tolerates the failure of the others.
-type dataDirs struct{ all []dataDir }
+type dataDirs struct {
+	all     []dataDir
+	journal journalVolume
+}
 
 // dataDir is one data directory. If Directory.Failure is set, the other fields are zero.
 type dataDir struct {
 	*host.Directory
 	files    *vfs.Cache     // limits the number of open file descriptors
-	uncached vfs.FS         // the file system beneath files
+	uncached vfs.FS         // the file system beneath files, without the journal volume
 	runner   host.DirRunner // runs the directory's disk jobs
 }
 
@@ -32,6 +36,10 @@ func (c *Config) dirPaths() []string { return append([]string{c.DataDir}, c.More
 // observeSync receives the duration of every sync.
 func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	c.Node.CopiedAtMillis = copiedAtMillis(c.DataDir)
+	journalPath, err := c.checkJournalDir()
+	if err != nil {
+		return nil, err
+	}
 	opened, err := c.openDirectories()
 	if err != nil {
 		return nil, err
@@ -44,6 +52,10 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 	for i, d := range opened {
 		dirs.all[i].Directory = d
 	}
+	if err := dirs.journal.open(journalPath); err != nil {
+		return nil, errors.Join(err, dirs.close())
+	}
+	vfs.ObserveSyncs(dirs.journal.files, observeSync)
 	// dataDir.open scales the sizes in the Config that it is given to the size of the disk. The first directory
 	// is given c itself, and each further one its own copy of c as it was before.
 	unscaled := *c
@@ -54,7 +66,7 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 		d := &dirs.all[i]
 		path, err := filepath.Abs(d.Path) // Kafka's tools accept only absolute log directories
 		if err == nil && i == 0 {
-			err = d.open(c, observeSync)
+			err = d.open(c, &dirs.journal, observeSync)
 		}
 		if err != nil {
 			return nil, errors.Join(err, dirs.close())
@@ -66,19 +78,23 @@ func (c *Config) openDirs(observeSync func(time.Duration)) (*dataDirs, error) {
 		}
 		if d.Failure == nil {
 			dirConfig := unscaled
-			d.Failure = d.open(&dirConfig, observeSync)
+			d.Failure = d.open(&dirConfig, &dirs.journal, observeSync)
 		}
 		c.Node.MoreDirs = append(c.Node.MoreDirs, d.nodeDirConfig(path))
+	}
+	if err := c.checkAllJournals(dirs.all); err != nil {
+		return nil, errors.Join(err, dirs.close())
 	}
 	return dirs, nil
 }
 
 // open creates the directory's descriptor cache and job runner. It lowers the journal and metadata log sizes
 // in c if the disk is small.
-func (d *dataDir) open(c *Config, observeSync func(time.Duration)) (err error) {
-	if d.files, d.uncached, err = c.openFileCache(d.FS); err != nil {
+func (d *dataDir) open(c *Config, journal *journalVolume, observeSync func(time.Duration)) (err error) {
+	if d.uncached, err = c.fitToDisks(d.FS, journal.files); err != nil {
 		return fmt.Errorf("%s: %w", d.Path, err)
 	}
+	d.files = vfs.NewCache(journal.mount(d.Directory, d.uncached), c.maxOpenFilesPerDir(descriptors.Limit()))
 	vfs.ObserveSyncs(d.FS, observeSync)
 	d.runner = host.RunnerOf(job.NewHolder(d.files, c.Storage))
 	return nil
@@ -98,6 +114,8 @@ func (d *dataDir) nodeDirConfig(path string) broker.Dir {
 
 // logRepairs logs what opening the directories has changed in them.
 func (s *dataDirs) logRepairs(log *slog.Logger) {
+	s.journal.log = log // for the moves that recovery makes
+	s.journal.logUnused(s.all)
 	for i, d := range s.all {
 		dir := slog.String("log_dir", d.Path)
 		switch {
@@ -134,13 +152,17 @@ func (s *dataDirs) openFileCount() (n int) {
 
 // ioCounts returns the I/O totals of all directories.
 func (s *dataDirs) ioCounts() (total vfs.Counts) {
-	for _, d := range s.all {
-		if c, ok := d.FS.(vfs.Counted); ok {
+	add := func(files vfs.FS) {
+		if c, ok := files.(vfs.Counted); ok {
 			counts := c.Counts()
 			total.Syncs += counts.Syncs
 			total.BytesWritten += counts.BytesWritten
 		}
 	}
+	for _, d := range s.all {
+		add(d.FS)
+	}
+	add(s.journal.files)
 	return total
 }
 
@@ -150,7 +172,7 @@ func (s *dataDirs) close() error {
 	for _, d := range s.all[1:] {
 		d.close()
 	}
-	return s.all[0].close()
+	return errors.Join(s.all[0].close(), s.journal.close())
 }
 
 func (d *dataDir) close() (err error) {

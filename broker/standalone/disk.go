@@ -3,7 +3,6 @@ package standalone
 import (
 	"cmp"
 
-	"github.com/pawlbroker/pawl/internal/descriptors"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -18,35 +17,42 @@ const (
 	// files together. One journal file may take 1/journalFileDivisor.
 	overheadDivisor    = 64
 	journalFileDivisor = 32
+	// On a journal volume the spare files may take 1/volumeSparesDivisor.
+	volumeSparesDivisor = 4
 )
 
-// openFileCache wraps disk in the limit pawl.disk.max.bytes and then in the file descriptor cache, and returns
-// the cache and the file system below it. The monitoring history uses the latter, because a failure to close
-// a file on eviction from the cache stops the broker.
-//
-// It also changes c: it scales the sizes of the metadata log and the journal to that of the disk.
-func (c *Config) openFileCache(disk vfs.FS) (*vfs.Cache, vfs.FS, error) {
+// fitToDisks returns disk within the limit pawl.disk.max.bytes. It also changes c: it scales the sizes of the metadata log
+// and the journal to those of their disks. journalVolume is nil if the journal is on disk.
+func (c *Config) fitToDisks(disk, journalVolume vfs.FS) (_ vfs.FS, err error) {
 	if budget := c.Node.Broker.Int("pawl.disk.max.bytes"); budget >= 0 {
-		var err error
 		if disk, err = vfs.WithBudget(disk, budget); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if space, err := vfs.SpaceOf(disk); err == nil {
-		c.scaleToDisk(space.Total)
+		share := space.Total / overheadDivisor
+		c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
+		// Journal files take their space even when the logs are empty, so a small disk gets small ones. The metadata log has such files too.
+		c.limitJournalFiles(space.Total)
+		if journalVolume == nil {
+			c.limitJournal(space.Total, share)
+		}
 	}
-	return vfs.NewCache(disk, c.maxOpenFilesPerDir(descriptors.Limit())), disk, nil
+	if space, err := vfs.SpaceOf(journalVolume); err == nil {
+		totalBytes := space.Total / int64(1+len(c.MoreDirs))
+		c.limitJournalFiles(totalBytes)
+		c.limitJournal(totalBytes, totalBytes/volumeSparesDivisor)
+	}
+	return disk, nil
 }
 
-// scaleToDisk limits the sizes of the metadata log and the journal to their shares of a disk.
-func (c *Config) scaleToDisk(totalBytes int64) {
-	share := totalBytes / overheadDivisor
-	c.Node.Quorum.MaxLogBytes = min(cmp.Or(c.Node.Quorum.MaxLogBytes, share), share)
+func (c *Config) limitJournalFiles(totalBytes int64) {
+	c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, max(totalBytes/journalFileDivisor, minJournalFileBytes))
+}
 
-	// Journal files take their space even when the logs are empty, so a small disk gets small ones.
-	maxFileBytes := max(totalBytes/journalFileDivisor, minJournalFileBytes)
-	c.Storage.JournalFileBytes = min(c.Storage.JournalFileBytes, maxFileBytes)
-	filesInShare := share / max(c.Storage.JournalFileBytes, 1)
-	c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(filesInShare, maxExtraJournals))
+// limitJournal limits the files that a journal keeps on a disk of totalBytes.
+func (c *Config) limitJournal(totalBytes, spareBytes int64) {
+	spareFiles := spareBytes / max(c.Storage.JournalFileBytes, 1)
+	c.Storage.ExtraJournals = cmp.Or(c.Storage.ExtraJournals, min(spareFiles, maxExtraJournals))
 	c.Storage.MaxHeldJournalBytes = cmp.Or(c.Storage.MaxHeldJournalBytes, min(totalBytes/4, storage.DefaultMaxHeldJournalBytes))
 }

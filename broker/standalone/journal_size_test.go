@@ -26,11 +26,9 @@ func TestJournalFilesFitTheDisk(t *testing.T) {
 		if cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "pawl.disk.max.bytes", Value: tc.maxBytes}}); err != nil {
 			t.Fatal(err)
 		}
-		files, _, err := cfg.openFileCache(largeDisk{vfs.OS(t.TempDir())})
-		if err != nil {
+		if _, err := cfg.fitToDisks(largeDisk{vfs.OS(t.TempDir())}, nil); err != nil {
 			t.Fatal(err)
 		}
-		defer files.Close()
 		if got := cfg.Storage; got.JournalFileBytes != tc.fileBytes || got.ExtraJournals != tc.extra {
 			t.Errorf("pawl.disk.max.bytes=%s gives %v, want files of %d bytes and %d extra", tc.maxBytes, got, tc.fileBytes, tc.extra)
 		}

@@ -26,8 +26,8 @@ func (c *Config) checkMachine() error {
 	switch settings := c.Node.Broker; {
 	case c.Machine == nil:
 		return nil
-	case c.Machine.Disk != nil && (len(c.MoreDirs) > 0 || c.Record.Dir != ""):
-		return errors.New("a broker in memory has one data directory and no flight recorder")
+	case c.Machine.Disk != nil && (len(c.MoreDirs) > 0 || c.Record.Dir != "" || settings.Text(journalDirKey) != ""):
+		return errors.New("a broker in memory has one data directory and no flight recorder or journal volume")
 	case len(c.Cluster.BootstrapServers) > 0, settings.Text(webhookKey) != "", settings.Text(alertmanagersKey) != "":
 		return errors.New("a broker in memory cannot reach bootstrap servers or alert receivers")
 	}

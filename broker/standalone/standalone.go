@@ -220,6 +220,9 @@ func (b *Broker) logStarting(cfg *Config, log *slog.Logger) {
 		slog.String("data_dir", strings.Join(cfg.dirPaths(), ",")),
 		slog.Bool("first_start", b.metadataDir.First),
 	}
+	if path := b.dirs.journal.path; path != "" {
+		attrs = append(attrs, slog.String("journal_dir", path))
+	}
 	if b.peers.client != nil {
 		attrs = append(attrs, cfg.Cluster.logAttr(b.peers.listener))
 	}

@@ -47,6 +47,7 @@ type Sample struct {
 	Replicas     Replicas
 	Disk         Disk  // reports the space of the directory that has the least
 	Dirs         []Dir // the first holds the metadata log
+	Journal      Dir   // the path and space of pawl.journal.dir, or zero
 	Cleaner      Cleaner
 	Transactions Transactions
 	Shares       Shares

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/internal/journaldir/osmount"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -30,7 +31,7 @@ func lockDirectory(dir string) (files vfs.FS, unlock func(), err error) {
 	case err != nil:
 		return nil, nil, err
 	}
-	files, unlock = withFileCache(vfs.OS(dir), lock)
+	files, unlock = withFileCache(osmount.New(dir, vfs.OS), lock)
 	return files, unlock, nil
 }
 
@@ -40,7 +41,7 @@ func openForReading(dir string) (files vfs.FS, unlock func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	files, unlock = withFileCache(host.ReadOnly(dir), lock)
+	files, unlock = withFileCache(osmount.New(dir, host.ReadOnly), lock)
 	return files, unlock, nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -42,7 +43,8 @@ func Dump(a *cli.App) *cobra.Command {
 		Use:   "dump PATH",
 		Short: "Decode and print a file of a data directory",
 		Long: `Decode a log segment (.log), an index (.index), a journal, the checkpoint or its base, the clean-shutdown marker or the
-metadata log (quorum/*.journal). A corrupt file is printed up to the corruption.
+metadata log (quorum/*.journal). A corrupt file is printed up to the corruption. With pawl.journal.dir, the file journal
+says where the journal's files are.
 
 In a compacted segment, "gap" marks a range of removed offsets, "records" is how many records of a batch remain, and
 "delete_horizon" is the time after which its tombstones may be removed.
@@ -101,14 +103,15 @@ PATH may also be an object of a tiered topic, in a file that has the last part o
 	return cmd
 }
 
-// findDataDir returns the data directory that contains path, and path relative to it.
+// findDataDir returns the data directory that contains path, or its journal on another volume, and path relative to it.
 func findDataDir(path string) (root, name string, err error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return "", "", err
 	}
 	for dir := filepath.Dir(abs); ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, metaFileName)); err == nil {
+		_, isJournal := journaldir.ParseName(filepath.Base(dir))
+		if _, err := os.Stat(filepath.Join(dir, metaFileName)); err == nil || isJournal {
 			name, err := filepath.Rel(dir, abs)
 			return dir, filepath.ToSlash(name), err
 		}

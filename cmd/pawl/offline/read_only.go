@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/internal/journaldir/osmount"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -21,7 +22,7 @@ func openForExport(dir string) (fsys vfs.FS, unlock func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return host.ReadOnly(dir), func() { lock.Close() }, nil
+	return osmount.New(dir, host.ReadOnly), func() { lock.Close() }, nil
 }
 
 func openReadOnly(path string) (vfs.File, error) {

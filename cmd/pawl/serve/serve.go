@@ -56,6 +56,9 @@ func runBroker(ctx context.Context, opts options, out io.Writer, log *slog.Logge
 	for _, dir := range append([]string{opts.broker.DataDir}, opts.broker.MoreDirs...) {
 		warnIfTemporary(dir, isService, log)
 	}
+	if dir := opts.broker.Node.Broker.Text("pawl.journal.dir"); dir != "" && isService && isTemporary(dir) {
+		log.Warn("the journal directory is temporary, so systemd or a reboot may delete it; change pawl.journal.dir", slog.String("journal_dir", dir))
+	}
 
 	if err := discoverControllers(ctx, &opts, log); err != nil {
 		if errors.Is(err, context.Canceled) {
@@ -113,7 +116,11 @@ func discoverControllers(ctx context.Context, opts *options, log *slog.Logger) e
 // warnIfTemporary warns about a service whose data is where Kafka's sample configurations put it.
 func warnIfTemporary(dataDir string, isService bool, log *slog.Logger) {
 	dir, _ := filepath.Abs(dataDir) // Start reports an error
-	if isService && (strings.HasPrefix(dir+"/", "/tmp/") || strings.HasPrefix(dir+"/", "/var/tmp/")) {
+	if isService && isTemporary(dir) {
 		log.Warn("the data directory is temporary, so systemd or a reboot may delete it; move it and set log.dirs", slog.String("data_dir", dir))
 	}
+}
+
+func isTemporary(path string) bool {
+	return strings.HasPrefix(path+"/", "/tmp/") || strings.HasPrefix(path+"/", "/var/tmp/")
 }

@@ -38,6 +38,14 @@ func writeLogDirs(w *writer, dirs []telemetry.Dir) {
 		writeInt("", unwritable)
 }
 
+// writeJournalDir writes the space of the journal volume, if the node has one.
+func writeJournalDir(w *writer, d *telemetry.Dir) {
+	if d.TotalBytes > 0 {
+		w.gauge("pawl_journal_dir_size_bytes", "Size of the volume of pawl.journal.dir.").writeInt("", d.TotalBytes)
+		w.gauge("pawl_journal_dir_free_bytes", "Free space of the volume of pawl.journal.dir, including the reserve.").writeInt("", d.FreeBytes)
+	}
+}
+
 // replicasInLostDirs counts the local replicas whose directory has failed or is gone. They are
 // closed, so Sample.Replicas lacks them.
 func replicasInLostDirs(s *telemetry.Sample) (n int64) {

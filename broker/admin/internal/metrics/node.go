@@ -19,6 +19,7 @@ func writeDisk(w *writer, s *telemetry.Sample) {
 		writeInt("", int64(s.Replicas.Corrupt))
 	w.gauge("pawl_cleaner_running", "1 during a compaction pass.").writeInt("", boolToInt(s.Cleaner.Running))
 	writeLogDirs(w, s.Dirs)
+	writeJournalDir(w, &s.Journal)
 }
 
 func writeReplication(w *writer, s *telemetry.Sample) {

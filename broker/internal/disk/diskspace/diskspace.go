@@ -28,6 +28,7 @@ type Monitor struct {
 	configuredReserve int64 // pawl.disk.reserve.bytes
 	total, free       int64 // as last measured; total is 0 if unknown
 	full              bool
+	journal           Journal
 
 	// Writes continue while the disk is being measured, so free is always somewhat out of date. These running
 	// totals bound the error: free may not yet reflect submittedBytes - accountedBytes.
@@ -66,14 +67,14 @@ func (m *Monitor) Reserve() int64 {
 
 // Usable is the space left for client data. It is 0 while the disk is full.
 func (m *Monitor) Usable() int64 {
-	if m.full {
+	if m.Full() {
 		return 0
 	}
 	return max(m.free-m.Reserve(), 0)
 }
 
-// Full reports whether the disk was measured to be full.
-func (m *Monitor) Full() bool { return m.full }
+// Full reports whether the disk, or the journal volume, was measured to be full.
+func (m *Monitor) Full() bool { return m.full || m.journal.Full }
 
 // Low reports whether space should be reclaimed without delay.
 func (m *Monitor) Low() bool { return m.free/2 < m.Reserve() }
@@ -85,6 +86,9 @@ func (m *Monitor) AboveLow() int64 { return max(m.free/2-m.Reserve(), 0) * 2 }
 // since. An essential write, such as one for cleanup, may use half of the reserve. Any other must leave the
 // whole reserve, and is rejected while the disk is full. Without a reserve, every write is allowed.
 func (m *Monitor) AllowsWrite(essential bool) bool {
+	if m.journal.Full && !essential {
+		return false
+	}
 	reserve := m.Reserve()
 	if reserve == 0 {
 		return true
@@ -142,12 +146,15 @@ func (m *Monitor) EndMeasurement(total, free int64) {
 	m.accountedBytes = m.completedAtLastBegin
 	m.total = total
 	m.free = free
+	m.full = isFull(total, free, m.Reserve(), m.full)
+}
 
-	threshold := m.Reserve()
-	if m.full {
+func isFull(total, free, reserve int64, wasFull bool) bool {
+	threshold := reserve
+	if wasFull {
 		// A full disk stays full until a further quarter of the reserve is free, so that the state does not
 		// flap. The min keeps that reachable if the reserve is most of the disk.
 		threshold += min(threshold, total-threshold) / 4
 	}
-	m.full = threshold > 0 && free <= threshold
+	return threshold > 0 && free <= threshold
 }

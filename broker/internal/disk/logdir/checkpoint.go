@@ -34,6 +34,8 @@ const (
 	// A checkpoint is due once the journal exceeds 1/journalDiskFraction of the disk, which matters on small
 	// disks.
 	journalDiskFraction = 32
+	// journalVolumeFraction is the same for a directory's share of a journal volume.
+	journalVolumeFraction = 8
 	// journalPadding is the most that an append takes in the journal beyond its bytes.
 	journalPadding = 512
 	maxDeleteDelay = 24 * time.Hour
@@ -178,6 +180,9 @@ func (c *checkpointer) isDue() bool {
 		return true
 	}
 	journalBytes := c.appendedBytes + c.appendCount*journalPadding
+	if volumeBytes := space.Journal().Total; volumeBytes > 0 { // all directories share it, and it holds no checkpoint
+		return journalBytes > volumeBytes/int64(len(c.dir.set.All))/journalVolumeFraction
+	}
 	return space.Total() > 0 && journalBytes > max(space.Total()/journalDiskFraction, c.lastSize)
 }
 

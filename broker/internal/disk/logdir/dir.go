@@ -32,6 +32,8 @@ type Config struct {
 	Index job.Dir
 	Path  string
 	ID    metadata.DirID // zero if it could not be read
+	// JournalPath is pawl.journal.dir, or empty.
+	JournalPath string
 	// MetadataOnly keeps new replicas out of the directory.
 	MetadataOnly bool
 	// CheckpointBytes is the number of appended bytes that triggers a checkpoint.
@@ -103,6 +105,14 @@ func New(cfg Config, env Env) *Dir {
 
 // LogAttr identifies the directory in a log message.
 func (d *Dir) LogAttr() slog.Attr { return slog.String("log_dir", d.Path) }
+
+// DiskAttrs identifies the directory and its journal volume, if any, in a message that may concern either.
+func (d *Dir) DiskAttrs() []slog.Attr {
+	if d.JournalPath == "" {
+		return []slog.Attr{d.LogAttr()}
+	}
+	return []slog.Attr{d.LogAttr(), slog.String("journal_dir", d.JournalPath)}
+}
 
 // Online reports whether the directory has not failed.
 func (d *Dir) Online() bool { return d.Err == nil }
@@ -228,7 +238,7 @@ func (d *Dir) updateOutOfSpace(err error) {
 	switch {
 	case err != nil && !d.outOfSpace && errors.Is(err, storage.ErrNoSpace):
 		d.outOfSpace = true
-		d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.LogAttr())
+		d.env.Log(slog.LevelError, "disk full; writes fail until space is freed", d.DiskAttrs()...)
 	case err == nil && d.outOfSpace:
 		d.outOfSpace = false
 		d.env.Log(slog.LevelInfo, "disk has space again", d.LogAttr())

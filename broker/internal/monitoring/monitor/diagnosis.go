@@ -81,9 +81,9 @@ func diagnose(v *view, limit int) *diagnosis {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.
 		if dirs := v.logDirs(b); dirs != nil {
 			d.dirs[b.Node] = dirs
-			d.add(dirs.problems(b.Node)...)
+			d.add(blameJournalVolume(v, b.Node, dirs.problems(b.Node)...)...)
 		} else if v.isDiskFull(b.Node) {
-			d.add(fullDiskProblem(v, b.Node))
+			d.add(blameJournalVolume(v, b.Node, fullDiskProblem(v, b.Node))...)
 		}
 		if b.Fenced {
 			d.add(fencedNodeProblem(v, b.Node))

@@ -131,6 +131,7 @@ func nearLimits(v *view, limits []health.Limit) (problems []health.Problem) {
 // lowDisks reports the data directories whose free space is below the percentage in the disk-low rule. A
 // directory of unknown size has TotalBytes 0, and passes.
 func lowDisks(v *view) (problems []health.Problem) {
+	problems = lowJournalVolume(v)
 	dirs := v.Dirs
 	percent := v.rule(health.DiskLow).Threshold
 	// A single directory is described without its path, as "the disk".

@@ -266,6 +266,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),
 	}
+	m.localReport.JournalDir, m.localReport.JournalFull = truncateText(v.Journal.Path, maxPathBytes), v.Journal.Full
 	m.localReport.CannotReach = unresponsivePeers(v, m.runningSince)
 	m.localReport.PeerFailures = m.hostReport.PeerFailures
 	m.symptoms.observe(v, &m.localReport)

@@ -206,7 +206,7 @@ func explainAbsence(v *view, node metadata.NodeID) (cause, nextStep string) {
 		return fmt.Sprintf("node %d is not registered, but still a voter", node),
 			fmt.Sprintf("start it, or run pawl cluster voters remove %d", node)
 	case nodeReport != nil && nodeReport.Stalled:
-		return explainStall(node, nodeReport.Dirs)
+		return explainStall(node, nodeReport.Dirs, nodeReport.JournalDir)
 	case link != nil && link.hasExited(v.now, v.peers.timeout):
 		return fmt.Sprintf("node %d is not running", node), "start it; " + replacementAdvice(v, node)
 	case nodeReport != nil && nodeReport.Abstention != nil:

@@ -27,6 +27,9 @@ type report struct {
 	DataDir   string  `json:"dataDir,omitempty"`
 	Values    []int64 `json:"values"` // the node's metrics, in the columns of health.Row
 
+	JournalDir  string `json:"journalDir,omitempty"` // pawl.journal.dir
+	JournalFull bool   `json:"journalFull,omitempty"`
+
 	// Dirs is empty for a node with one data directory. Stalled and DiskFull are set if they hold
 	// for any of them.
 	Dirs []health.LogDir `json:"dirs,omitempty"`

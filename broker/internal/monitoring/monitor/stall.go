@@ -19,7 +19,7 @@ func stalledDisks(v *view) (problems []health.Problem) {
 		}
 		path := cmp.Or(truncateText(d.Path, maxPathBytes), "the data directory")
 		text := fmt.Sprintf("no write to %s has completed for %v", path, d.StalledFor.Round(time.Second))
-		cause, nextStep := explainStall(v.Node, reportDirs(v.Dirs))
+		cause, nextStep := explainStall(v.Node, reportDirs(v.Dirs), truncateText(v.Journal.Path, maxPathBytes))
 		p := localProblem(v, health.DiskStalled, text, cause, nextStep)
 		if len(v.Dirs) > 1 {
 			p.LogDir = path
@@ -29,8 +29,13 @@ func stalledDisks(v *view) (problems []health.Problem) {
 	return problems
 }
 
-// explainStall describes the stalled disk of a node. dirs is empty if the node has only one.
-func explainStall(node metadata.NodeID, dirs []health.LogDir) (cause, nextStep string) {
+// explainStall describes the stalled disk of a node. dirs is empty if the node has only one. Every commit writes
+// to a data directory and to journalDir, if that is set, so either may be the cause.
+func explainStall(node metadata.NodeID, dirs []health.LogDir, journalDir string) (cause, nextStep string) {
+	if journalDir != "" {
+		cause, _ = explainStall(node, dirs, "")
+		return fmt.Sprintf("%s, or else its journal volume %s has", cause, journalDir), "check both disks"
+	}
 	if i := slices.IndexFunc(dirs, func(d health.LogDir) bool { return d.Stalled }); i >= 0 {
 		return fmt.Sprintf("the disk of %s on node %d has stopped completing writes, which holds up the whole node",
 			dirs[i].Path, node), "check that disk"

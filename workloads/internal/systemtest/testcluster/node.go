@@ -25,6 +25,7 @@ type Node struct {
 
 	// These take effect at the next start.
 	MoreDirs     []string // data directories after Dir
+	JournalDir   string   // pawl.journal.dir; empty for none
 	Binary       string
 	HTTP         string   // address of the HTTP server; empty for none
 	Settings     []string // key=value; a later one overrides an earlier one
@@ -131,6 +132,9 @@ func (n *Node) launch() {
 	args := []string{n.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.DataDirs(), "--http=" + n.HTTP}
 	if !slices.ContainsFunc(n.Settings, func(s string) bool { return strings.HasPrefix(s, "listeners=") }) {
 		args = append(args, "--listen", n.Addr)
+	}
+	if n.JournalDir != "" {
+		args = append(args, "--set", "pawl.journal.dir="+n.JournalDir)
 	}
 	for _, setting := range n.Settings {
 		args = append(args, "--set", setting)

@@ -1,0 +1,37 @@
+package monitor
+
+import (
+	"fmt"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+const journalSpaceAdvice = "enlarge the volume of pawl.journal.dir, or remove other files from it; deleting records frees no space there"
+
+// blameJournalVolume rewrites the disk-full problems of a node whose journal volume is full, which makes every data
+// directory count as full.
+func blameJournalVolume(v *view, node metadata.NodeID, problems ...health.Problem) []health.Problem {
+	r := v.recentReport(node)
+	for i := range problems {
+		if p := &problems[i]; p.Kind == health.DiskFull && r != nil && r.JournalFull {
+			p.Text = fmt.Sprintf("disk full on node %d (%s)", node, r.JournalDir)
+			p.Cause = "free space on the journal volume has reached its reserve, so produce requests are rejected where the node is in the ISR"
+			p.NextStep = journalSpaceAdvice + "; writes then resume by themselves"
+		}
+	}
+	return problems
+}
+
+// lowJournalVolume reports a journal volume whose free space is below the percentage in the disk-low rule.
+func lowJournalVolume(v *view) []health.Problem {
+	j := &v.Journal
+	if j.Full || j.FreeBytes*100 >= j.TotalBytes*v.rule(health.DiskLow).Threshold {
+		return nil
+	}
+	path := truncateText(j.Path, maxPathBytes)
+	p := localProblem(v, health.DiskLow, fmt.Sprintf("the journal volume %s has %d of %d MiB free", path, j.FreeBytes>>20, j.TotalBytes>>20),
+		"the volume is too small for the journals, or has other files", journalSpaceAdvice)
+	p.LogDir = path
+	return []health.Problem{p}
+}
