@@ -69,6 +69,7 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	marksIn(t, "storage", source)
 	marksIn(t, "broker", source)
 	marksIn(t, "internal/backup", source)
+	marksIn(t, "internal/journaldir", source)
 	marksIn(t, "sim/internal/checker", source)
 	listed := map[string]string{}
 	for _, m := range sim.Marks() {

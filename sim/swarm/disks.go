@@ -20,6 +20,8 @@ type Disks struct {
 	// of each disk, with this write-back step. That code fails every sync after a failed one. With 0, storage
 	// runs on the bare disk, where a repeated sync succeeds without the data.
 	SyncStepBytes int64
+	// Journal gives each node a volume for pawl.journal.dir. With 1 that is always set, and with 2 at two starts in three.
+	Journal int64
 }
 
 func (d *Disks) fields() []field {
@@ -30,11 +32,12 @@ func (d *Disks) fields() []field {
 		{"disk_move_ms", &d.MoveMillis, 0, 1 << 30},
 		{"disk_move_rate", &d.MoveBytesPerSecond, 0, 1 << 40},
 		{"sync_step_bytes", &d.SyncStepBytes, 0, 1 << 30},
+		{"journal_volume", &d.Journal, 0, 2},
 	}
 }
 
 // drawDisks gives several disks to one run in four, and to every run with a fault that needs them. Half
-// of all runs get the production sync code.
+// of all runs get the production sync code, and a quarter a journal volume.
 func (c *Config) drawDisks(seed uint64) {
 	rng := kernel.Stream(seed, "swarm disks")
 	if rng.IntN(4) == 0 || c.hasFault(needsDisks) {
@@ -47,4 +50,5 @@ func (c *Config) drawDisks(seed uint64) {
 		}
 	}
 	c.Disks.SyncStepBytes = pick(kernel.Stream(seed, "swarm syncer"), 0, 0, 256, 2048)
+	c.Disks.Journal = pick(kernel.Stream(seed, "swarm journal volume"), 0, 0, 0, 0, 0, 0, 1, 2)
 }

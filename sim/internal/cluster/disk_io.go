@@ -299,21 +299,22 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	m, c := d.machine, d.machine.cluster
 	disk := m.DiskAt(dir)
 	drive := &m.drives[dir]
-	failedSyncsBefore, failedWriteBacksBefore := failedSyncs(disk), disk.FailedWriteBacks()
-	syncsBefore := disk.Stats().Syncs
+	total := func(figure func(*simdisk.Disk) int64) int64 { return m.sumStoreDisks(dir, figure) }
+	failedSyncsBefore, failedWriteBacksBefore := total(failedSyncs), total((*simdisk.Disk).FailedWriteBacks)
+	syncsBefore := total(completedSyncs)
 	m.runCatchingPanics(f)
 	m.checkQueuedBytes(disk) // f must not have overwritten bytes that sendfile has queued on a socket
-	syncs := disk.Stats().Syncs - syncsBefore
+	syncs := total(completedSyncs) - syncsBefore
 	c.Syncs += syncs
 	if lane != job.Reads {
 		d.queue(queueID(dir, lane)).syncTime += time.Duration(syncs*c.Config.Load.SyncMicros) * time.Microsecond
 	}
 	// After the first failed sync, the node must stop using the disk soon, which Machine.afterStep checks.
 	// The checker is told that unsynced writes may be lost.
-	if drive.syncFailedAt == 0 && failedSyncs(disk) > failedSyncsBefore {
+	if drive.syncFailedAt == 0 && total(failedSyncs) > failedSyncsBefore {
 		// Start no deadline if the node has already given up the disk, or if the error hit a write-back rather than a
 		// sync. Storage writes a file back when it evicts the file, and reports a failure only with the next sync.
-		if !drive.failed && disk.FailedWriteBacks() == failedWriteBacksBefore {
+		if !drive.failed && total((*simdisk.Disk).FailedWriteBacks) == failedWriteBacksBefore {
 			drive.syncFailedAt = max(c.Kernel.Now(), m.DiskHungUntil) // the node cannot learn of it earlier
 		}
 		c.Check.Unsynced(m.Index)
@@ -321,7 +322,7 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	if m.sumDisks(failedReads) > 0 {
 		c.Exempt.Grant(exempt.ReadError, exempt.Node(m.NodeID()))
 	}
-	c.Kernel.Trace.Event(m.Name, event, uint64(dir)*job.Lanes+uint64(lane), uint64(jobs), uint64(disk.Sum()))
+	c.Kernel.Trace.Event(m.Name, event, uint64(dir)*job.Lanes+uint64(lane), uint64(jobs), uint64(total(digestOf)))
 	if c.Recorder != nil {
 		c.Recorder.Disk(m.Index, m.sumDisks((*simdisk.Disk).Used), m.sumDisks((*simdisk.Disk).Pending))
 	}
@@ -330,6 +331,10 @@ func (d *diskIO) runStorageCode(event string, dir job.Dir, lane job.Lane, jobs i
 	}
 	return m.Node != nil
 }
+
+func completedSyncs(disk *simdisk.Disk) int64 { return disk.Stats().Syncs }
+
+func digestOf(disk *simdisk.Disk) int64 { return int64(disk.Sum()) }
 
 func failedReads(disk *simdisk.Disk) int64 { return disk.Hits(simdisk.ReadError) }
 
@@ -386,7 +391,7 @@ func (d *diskIO) checkRecovery(dir job.Dir, r *storage.Recovered) {
 	// The store must find the marker if the previous process closed it and no disk error has occurred
 	// since. It may also find the marker after a Close that did not complete.
 	wasClosed := m.afterCleanStop && drive.wasClosed
-	markerReadable := diskErrors(m.DiskAt(dir)) == drive.errorsAtBoot
+	markerReadable := m.sumStoreDisks(dir, diskErrors) == drive.errorsAtBoot
 	mustFindMarker := wasClosed && markerReadable
 	mayFindMarker := drive.storeClosing || wasClosed
 	c.Check.DirRecovered(m.Index, dir, r, mustFindMarker, mayFindMarker)

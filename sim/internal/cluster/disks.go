@@ -58,6 +58,9 @@ func (m *Machine) initDrives() {
 		}
 		m.drives[dir].id = m.newDirID(job.Dir(dir))
 	}
+	if m.cluster.Config.Disks.Journal > 0 {
+		m.JournalVolume = simdisk.New()
+	}
 	// With Disks.Late the first process has only the first disk. The others are added at the next start.
 	if len(m.drives) > 1 && m.cluster.Config.Disks.Late == 1 && !m.cluster.MetadataOnly() {
 		m.drives[1].nextPresence = Unconfigured
@@ -106,7 +109,7 @@ func (m *Machine) Disks(yield func(job.Dir, *simdisk.Disk) bool) {
 
 // sumDisks adds up a figure of all the machine's disks.
 func (m *Machine) sumDisks(figure func(*simdisk.Disk) int64) (sum int64) {
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		sum += figure(disk)
 	}
 	return sum
@@ -114,7 +117,7 @@ func (m *Machine) sumDisks(figure func(*simdisk.Disk) int64) (sum int64) {
 
 // powerLost reports whether a call to any disk has met a power cut.
 func (m *Machine) powerLost() bool {
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		if disk.Crashed() {
 			return true
 		}
@@ -127,6 +130,9 @@ func (m *Machine) killDisks() {
 	for dir, disk := range m.Disks {
 		*m.diskField(dir) = disk.Kill()
 	}
+	if m.JournalVolume != nil {
+		m.JournalVolume = m.JournalVolume.Kill()
+	}
 }
 
 // crashDisks applies a power cut to the disks, which discards a random part of what is not synced. The
@@ -136,6 +142,9 @@ func (m *Machine) crashDisks() {
 	rng := m.cluster.Kernel.Stream("crash", uint64(m.Index), m.Generation+(m.CrashVariant<<32))
 	for dir, disk := range m.Disks {
 		*m.diskField(dir) = disk.Crash(rng)
+	}
+	if m.JournalVolume != nil {
+		m.JournalVolume = m.JournalVolume.Crash(rng)
 	}
 }
 
@@ -177,14 +186,14 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 		cfg.DataDir, cfg.DataDirID = DirPath(0), m.drives[0].id
 		cfg.MetadataOnly = m.cluster.MetadataOnly()
 	}
-	for dir, disk := range m.Disks {
+	for dir := range m.Disks {
 		d := &m.drives[dir]
 		// Once one disk is left out of log.dirs, so are all later ones. The first is always used.
 		configured = configured && d.nextPresence != Unconfigured
 		if !configured && dir > 0 {
 			d.nextPresence = Unconfigured
 		}
-		d.resetForProcess(disk)
+		d.resetForProcess(m.sumStoreDisks(dir, diskErrors))
 		if dir == 0 || !configured {
 			continue
 		}
@@ -205,14 +214,14 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 
 // resetForProcess prepares the drive for a new process, to which nextPresence applies. The process after that will
 // find the disk usable, unless SetPresence is called again.
-func (d *drive) resetForProcess(disk *simdisk.Disk) {
+func (d *drive) resetForProcess(errorsSoFar int64) {
 	d.presence = d.nextPresence
 	d.nextPresence = Usable
 	d.wasClosed = d.closed
 	d.closed = false
 	d.failed = d.presence == Unusable || d.presence == Unidentified
 	d.syncFailedAt = 0
-	d.errorsAtBoot = diskErrors(disk)
+	d.errorsAtBoot = errorsSoFar
 }
 
 // lacksDisk reports whether the running process is missing a disk: one has failed, or was left out of

@@ -165,7 +165,7 @@ func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 	case errors.Is(reason, storage.ErrNoSpace) && !strings.HasPrefix(reason.Error(), "disk: recover"):
 		c.Check.Violate("a serving node survives a full disk", "%s stopped: %v", m.Name, reason)
 	// The valid causes: an I/O error injected during this process, corruption, or a full disk at startup.
-	case diskErrors(m.DiskAt(dir)) > m.drives[dir].errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
+	case m.sumStoreDisks(dir, diskErrors) > m.drives[dir].errorsAtBoot, m.Corrupted, errors.Is(reason, storage.ErrNoSpace) && m.DiskWasFull:
 		c.Count("stopped over a disk error")
 	default:
 		c.Check.Violate("no crash without a disk fault", "stopped: %v", reason)
@@ -286,6 +286,9 @@ func (m *Machine) ReplaceAllDisks() {
 	c.Net.Exit(m.Host())
 	for dir := range m.Disks {
 		m.wipe(dir)
+	}
+	if m.JournalVolume != nil {
+		m.JournalVolume = m.JournalVolume.Wipe()
 	}
 	m.stoppedCleanly = false
 	m.failedStarts = 0

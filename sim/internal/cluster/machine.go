@@ -48,6 +48,8 @@ type Machine struct {
 	// Disk is the first disk, which holds the metadata log. When a process ends, its *simdisk.Disk stops working, and
 	// this field gets a new one with the files that have survived.
 	Disk *simdisk.Disk
+	// JournalVolume is like Disk, for pawl.journal.dir. It is nil in a run without such volumes.
+	JournalVolume *simdisk.Disk
 	// Node is nil while no process runs.
 	Node Node
 	// Generation increases when a process starts or ends, which cancels its events.
@@ -96,12 +98,13 @@ type Machine struct {
 
 // process is the state of a machine's latest process.
 type process struct {
-	clock       monotonicClock
-	io          *diskIO
-	objects     *objectIO  // nil without an object store
-	latencyRand *rand.Rand // draws the latencies of disk jobs and responses
-	server      *server
-	peers       *peerLinks
+	clock             monotonicClock
+	io                *diskIO
+	objects           *objectIO // nil without an object store
+	usesJournalVolume bool
+	latencyRand       *rand.Rand // draws the latencies of disk jobs and responses
+	server            *server
+	peers             *peerLinks
 
 	// startBehindMillis is how far behind the first cluster time that the process learned may have been.
 	startBehindMillis int64
@@ -185,7 +188,7 @@ func (m *Machine) SetDrift(ppm int64) {
 
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		disk.ClearFaults()   // cancel scheduled faults
 		disk.SetCapacity(-1) // no limit
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -70,7 +71,7 @@ func (c *Cluster) OffsetsRetention() time.Duration {
 func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	run := &c.Config
 	cfg := broker.DefaultConfig(m.NodeID(), c.ID)
-	settings := append(slices.Concat(monitorSettings(), c.Settings),
+	settings := append(slices.Concat(monitorSettings(), c.Settings, m.journalSettings()),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
 		metadata.Config{Name: "compression.type", Value: run.CompressionType()},
 		Setting("group.consumer.assignment.interval.ms", run.Clients.AssignmentMillis),
@@ -177,14 +178,29 @@ func (c *Cluster) MaxOpenFiles() int {
 	return cmp.Or(int(c.Config.Cleanup.OpenFiles), defaultOpenFiles)
 }
 
-// NewFileSystem returns a new process's file system of a disk. The disk allows one descriptor
-// more than the cache may use, so that an excess shows in PeakOpenFiles.
+// MaxDescriptors is how many files a process may have open on one disk.
+func (c *Cluster) MaxDescriptors() int {
+	if c.Config.Disks.Journal > 0 {
+		return c.MaxOpenFiles() + journalMoveFiles
+	}
+	return c.MaxOpenFiles()
+}
+
+// NewFileSystem returns a new process's file system of a data directory.
 func (m *Machine) NewFileSystem(dir job.Dir) *vfs.Cache {
-	m.DiskAt(dir).SetMaxOpen(m.cluster.MaxOpenFiles() + 1)
-	var fsys vfs.FS = m.DiskAt(dir)
-	if step := m.cluster.Config.Disks.SyncStepBytes; step > 0 {
-		// The limits are scaled down with the files, so that every branch runs.
-		fsys = vfs.WithSyncer(fsys, vfs.SyncLimits{Parallel: 2, BacklogBytes: 4 * step, StepBytes: step, PacedFiles: 4})
+	// A disk allows one descriptor more than may be used, so that an excess shows in PeakOpenFiles.
+	m.DiskAt(dir).SetMaxOpen(m.cluster.MaxDescriptors() + 1)
+	fsys := m.fileSystemOf(m.DiskAt(dir))
+	if m.JournalVolume != nil {
+		fsys = m.mountJournal(dir, fsys)
 	}
 	return vfs.NewCache(fsys, m.cluster.MaxOpenFiles())
+}
+
+func (m *Machine) fileSystemOf(disk *simdisk.Disk) vfs.FS {
+	if step := m.cluster.Config.Disks.SyncStepBytes; step > 0 {
+		// The limits are scaled down with the files, so that every branch runs.
+		return vfs.WithSyncer(disk, vfs.SyncLimits{Parallel: 2, BacklogBytes: 4 * step, StepBytes: step, PacedFiles: 4})
+	}
+	return disk
 }

@@ -77,11 +77,11 @@ func (p *Primitives) StallDisks(m *cluster.Machine) {
 func (p *Primitives) FillDisks(m *cluster.Machine) {
 	p.show(m, "disks full")
 	m.DiskWasFull = true // allows the node to stop for lack of space
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		disk.SetCapacity(disk.Used())
 	}
 	p.occurrence.undoAt(p.end, func() {
-		for _, disk := range m.Disks {
+		for disk := range m.Volumes {
 			disk.SetCapacity(-1) // no limit
 		}
 	})

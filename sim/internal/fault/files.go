@@ -62,7 +62,7 @@ func restoreEarlier(rng *rand.Rand, files, earlier simdisk.Contents) string {
 	return name + " rolled back"
 }
 
-// corruptFile truncates, empties, removes or corrupts one file, or removes its directory.
+// corruptFile truncates, empties, removes or corrupts one file, or removes its directory. It may also empty a journal volume.
 func corruptFile(f *occurrence) {
 	if !f.corruptionIsTolerated() {
 		return
@@ -71,6 +71,10 @@ func corruptFile(f *occurrence) {
 		name := pickFile(f.rng, files, func(name string) bool { return len(files[name]) > 0 })
 		if name == "" {
 			return ""
+		}
+		if f.hitsJournalVolume() && f.rng.IntN(3) == 0 {
+			clear(files)
+			return "journal volume emptied"
 		}
 		data := files[name]
 		pos := pickPosition(f.rng, data)
@@ -159,7 +163,11 @@ func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 	if description != "" {
 		f.count()
 		c.Kernel.Trace.Line("fault", f.target.Name+": "+description)
-		f.target.ReplaceFiles(f.dir(), files)
+		if f.hitsJournalVolume() {
+			f.target.ReplaceJournalFiles(files)
+		} else {
+			f.target.ReplaceFiles(f.dir(), files)
+		}
 	}
 	c.MarkDisturbed(0) // tells the checkers that the cluster was disturbed just now
 }

@@ -295,7 +295,7 @@ func (in *Injector) heal() {
 // AddCounts adds how often the disks and the network have failed a call.
 func (in *Injector) AddCounts(counts map[string]int64) {
 	for _, m := range in.cluster.Machines {
-		for _, disk := range m.Disks {
+		for disk := range m.Volumes {
 			for kind := range simdisk.Faults {
 				if n := disk.Hits(kind); n > 0 {
 					counts["disk: "+kind.String()] += n

@@ -35,7 +35,17 @@ func (f *occurrence) dir() job.Dir {
 
 // disk returns the disk that the fault hits. Do not keep the result: a machine replaces its Disk values
 // whenever a process ends.
-func (f *occurrence) disk() *simdisk.Disk { return f.target.DiskAt(f.dir()) }
+func (f *occurrence) disk() *simdisk.Disk {
+	if f.hitsJournalVolume() {
+		return f.target.JournalVolume
+	}
+	return f.target.DiskAt(f.dir())
+}
+
+// hitsJournalVolume reports whether the fault hits the target's journal volume instead of dir. Every call returns the same.
+func (f *occurrence) hitsJournalVolume() bool {
+	return f.target.JournalVolume != nil && f.cluster.Kernel.Stream("fault volume", uint64(f.planned().Kind), f.planned().N).IntN(2) == 0
+}
 
 // count records that the fault has had its effect. The disk, the network and the machine
 // count the effects that they produce themselves.

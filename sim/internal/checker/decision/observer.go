@@ -177,7 +177,7 @@ func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
 	m := o.Machine(node)
 	corrupted := o.corrupted[m.Index] || m.Corrupted || o.Config.AltersFiles()
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		for fault := range simdisk.Faults {
 			canCorrupt := fault != simdisk.PowerCut && fault != simdisk.NoSpace
 			corrupted = corrupted || canCorrupt && disk.Hits(fault) > 0

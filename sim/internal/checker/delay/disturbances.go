@@ -110,7 +110,7 @@ func (d *disturbances) sampleMachine(m *cluster.Machine) {
 		return
 	}
 	var diskErrors int64
-	for _, disk := range m.Disks {
+	for disk := range m.Volumes {
 		for fault := range simdisk.Faults {
 			diskErrors += disk.Hits(fault)
 		}

@@ -28,7 +28,7 @@ func (c dataDirChecker) StoppedCleanly(m *cluster.Machine) {
 
 // check verifies one data directory. journalChecker bounds a journal that is held for an unreadable log.
 func (c dataDirChecker) check(m *cluster.Machine, dir job.Dir) {
-	journals, _ := c.journalSize(m.DiskAt(dir))
+	journals, _ := c.journalSize(m, dir)
 	obsolete := obsoleteFileIn(c.Cluster, m, dir, nil)
 	if journals > maxJournals+c.Config.Cleanup.ExtraJournals && !c.Check.CheckpointsSuspended(m.Index) {
 		obsolete = fmt.Sprintf("%s has %d journals", m.Name, journals)

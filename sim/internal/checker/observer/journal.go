@@ -2,7 +2,6 @@ package observer
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -26,8 +25,8 @@ type machineDisk struct {
 
 func (c journalChecker) Starting(m *cluster.Machine, _ *broker.Config) {
 	spare := (maxJournals + c.Config.Cleanup.ExtraJournals) * c.Config.JournalFileBytes
-	for dir, disk := range m.Disks {
-		_, inherited := c.journalSize(disk)
+	for dir := range m.Disks {
+		_, inherited := c.journalSize(m, dir)
 		c.maxBytes[machineDisk{m.Index, dir}] = inherited + m.MaxHeldJournalBytes() + spare
 	}
 }
@@ -36,21 +35,23 @@ func (c journalChecker) Exiting(m *cluster.Machine) {
 	for dir, disk := range m.Disks {
 		// The journal must stay if its batches cannot be saved elsewhere.
 		writeFaults := []simdisk.Fault{simdisk.WriteError, simdisk.NoSpace, simdisk.NameError, simdisk.ReadOnly, simdisk.NoFiles}
-		if m.Node == nil || !m.StoreClosed(dir) || slices.ContainsFunc(writeFaults, func(f simdisk.Fault) bool { return disk.Hits(f) > 0 }) {
+		hasOccurred := func(f simdisk.Fault) bool {
+			return disk.Hits(f) > 0 || m.JournalVolume != nil && m.JournalVolume.Hits(f) > 0
+		}
+		if m.Node == nil || !m.StoreClosed(dir) || slices.ContainsFunc(writeFaults, hasOccurred) {
 			continue
 		}
-		if files, bytes := c.journalSize(disk); bytes > c.maxBytes[machineDisk{m.Index, dir}] {
+		if files, bytes := c.journalSize(m, dir); bytes > c.maxBytes[machineDisk{m.Index, dir}] {
 			c.Check.Violate("a held journal is bounded", "%s leaves %d bytes in %d files", m.Name, bytes, files)
 		}
 	}
 }
 
 // journalSize leaves out the bytes by which a large write has extended a file, as the store's estimate does.
-func (c base) journalSize(disk *simdisk.Disk) (files, bytes int64) {
-	for _, f := range disk.Files() {
-		if strings.HasPrefix(f.Name, "journal/") {
-			files, bytes = files+1, bytes+min(f.Size, c.Config.JournalFileBytes)
-		}
+func (c base) journalSize(m *cluster.Machine, dir job.Dir) (files, bytes int64) {
+	_, journal := m.JournalFiles(dir)
+	for _, f := range journal {
+		files, bytes = files+1, bytes+min(f.Size, c.Config.JournalFileBytes)
 	}
 	return files, bytes
 }

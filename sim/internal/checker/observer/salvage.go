@@ -60,7 +60,7 @@ func (c *salvageChecker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	}
 	c.candidateStarts++
 	if c.rng.IntN(c.candidateStarts) == 0 {
-		c.files = m.Disk.Contents()
+		c.files = m.Contents(0)
 		c.nodeConfig = *cfg
 		c.objects = copyStore(c.Objects)
 	}

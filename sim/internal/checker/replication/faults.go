@@ -126,7 +126,8 @@ const reserveChangeBytes = 2000
 
 // noteSpace records a measurement of a disk's free space.
 func (c *faultTracker) noteSpace(node *nodeState, result job.Result) {
-	node.dirs[result.Dir].belowReserve = result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
+	journalIsFull := result.JournalSpace.Free < min(c.Host.ReserveBytes, result.JournalSpace.Total/10)
+	node.dirs[result.Dir].belowReserve = journalIsFull || result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
 	isLow := result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 	if isLow {
 		c.Exempt.Grant(exempt.LowSpace, exempt.Node(node.id))
