@@ -28,6 +28,10 @@ storage:
   size: 10Gi
   # Empty selects the default StorageClass.
   className: ""
+  # A second claim for pawl.journal.dir, if size is set; see docs/operations/sizing.md for when it pays.
+  journal:
+    size: ""
+    className: ""
 
 resources:
   requests: {cpu: 500m, memory: 1Gi}

@@ -104,6 +104,9 @@ spec:
         capabilities: {drop: [ALL]}
       volumeMounts:
         - {name: data, mountPath: /var/lib/pawl}
+        {{- if dig "journal" "size" "" .Values.storage }}
+        - {name: journal, mountPath: /mnt/journal}
+        {{- end }}
   {{- with .Values.tls.secret }}
         - {name: tls, mountPath: /etc/pawl/tls, readOnly: true}
   volumes:

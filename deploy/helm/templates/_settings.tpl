@@ -56,6 +56,9 @@ process.roles:
 {{- define "pawl.defaultSettings" -}}
 default.replication.factor: "{{ min 3 .Values.voters }}"
 min.insync.replicas: "{{ min 2 .Values.voters }}"
+{{- if dig "journal" "size" "" .Values.storage }}
+pawl.journal.dir: /mnt/journal
+{{- end }}
 {{- if .Values.sasl.secret }}
 sasl.enabled.mechanisms: SCRAM-SHA-512
 super.users: User:admin

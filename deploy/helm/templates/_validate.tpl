@@ -33,6 +33,13 @@
   {{- end }}
 {{- end }}
 
+{{- if and (dig "journal" "className" "" .Values.storage) (not (dig "journal" "size" "" .Values.storage)) }}
+  {{- fail "storage.journal.className needs storage.journal.size" }}
+{{- end }}
+{{- if get $config "pawl.journal.dir" }}
+  {{- fail "config: pawl.journal.dir may only be empty, which moves the journal back to the data volume; set storage.journal.size" }}
+{{- end }}
+
 {{- if and $sasl (not $tls) }}
   {{- fail "sasl.secret needs tls.secret, with which the nodes authenticate each other" }}
 {{- end }}

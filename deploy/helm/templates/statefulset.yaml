@@ -32,3 +32,14 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+    {{- with dig "journal" "size" "" .Values.storage }}
+    - metadata:
+        name: journal
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.storage.journal.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ . }}}
+    {{- end }}

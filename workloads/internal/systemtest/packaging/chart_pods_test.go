@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -53,10 +55,18 @@ func (s *podSet) start(t *testing.T, m manifest, indexes ...int) {
 		pod.Labels[core.LabelTopologyZone] = fmt.Sprint("zone-", i)
 		c.env = expand(pod, map[string]string{"pawl-admin/password": read(t, s.dir+"/password")})
 		replacements := slices.Clone(s.network)
-		for v, volume := range pod.Spec.Volumes {
+		mountPaths := map[string]string{}
+		for _, mount := range spec.VolumeMounts {
+			mountPaths[mount.Name] = mount.MountPath
+		}
+		for _, volume := range pod.Spec.Volumes {
 			for _, item := range volume.Secret.Items {
-				replacements = append(replacements, spec.VolumeMounts[1+v].MountPath+"/"+item.Path, s.dir+"/"+item.Key)
+				replacements = append(replacements, mountPaths[volume.Name]+"/"+item.Path, s.dir+"/"+item.Key)
 			}
+		}
+		if path := mountPaths["journal"]; path != "" {
+			check(t, os.MkdirAll(s.journalVolume(i), 0o700))
+			replacements = append(replacements, path, s.journalVolume(i))
 		}
 		c.start(t, replacements)
 	}
@@ -67,6 +77,8 @@ func (s *podSet) start(t *testing.T, m manifest, indexes ...int) {
 		}
 	}
 }
+
+func (s *podSet) journalVolume(index int) string { return fmt.Sprint(s.dir, "/journal-", index) }
 
 // useTLS makes the commands trust the CA and use further client properties.
 func (s *podSet) useTLS(t *testing.T, properties ...string) {
@@ -94,8 +106,31 @@ func (s *podSet) awaitOutput(t *testing.T, args, text string) {
 func TestChartPods(t *testing.T) {
 	img := buildImage(t)
 	t.Run("released volumes", func(t *testing.T) { testReleasedVolumes(t, newPodSet(t, img, 4)) })
+	t.Run("journal claim", func(t *testing.T) { testJournalClaim(t, newPodSet(t, img, 1)) })
 	t.Run("secured", func(t *testing.T) { testSecured(t, newPodSet(t, img, 3)) })
 	t.Run("one voter to three with client certificates", func(t *testing.T) { testMoreVoters(t, newPodSet(t, img, 3)) })
+}
+
+// testJournalClaim adds the second claim to a release and removes it again, as the manual describes.
+func testJournalClaim(t *testing.T, s *podSet) {
+	const single, claim = "--set replicas=1,voters=1", ",storage.journal.size=8Gi,storage.journal.className=fast"
+	broker := s.containers[0].ip + ":9092"
+	s.start(t, s.render(t, single), 0)
+	produce(t, s.pawl, broker)
+
+	m := s.render(t, single+claim)
+	if got := m.set.Spec.VolumeClaimTemplates[1]; got.Name != "journal" || *got.Spec.StorageClassName != "fast" || got.Spec.Resources.Requests.Storage().String() != "8Gi" {
+		t.Errorf("the second claim is %v", got)
+	}
+	s.start(t, m, 0)
+	if journals, _ := filepath.Glob(s.journalVolume(0) + "/*.journal"); len(journals) != 1 {
+		t.Errorf("the volume has the journals %v, want one", journals)
+	}
+
+	s.start(t, s.render(t, single+claim+` --set 'config.pawl\.journal\.dir='`), 0)
+	check(t, os.RemoveAll(s.journalVolume(0)))
+	s.start(t, s.render(t, single), 0)
+	consume(t, s.pawl, broker)
 }
 
 func testReleasedVolumes(t *testing.T, s *podSet) {
