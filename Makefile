@@ -368,8 +368,8 @@ bin/kafka-tests/classes: $(wildcard $(KAFKA_TESTS)/*/*.java) bin/kafka-tests/jar
 	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' adapter.Patcher $@.partial
 	mv $@.partial $@
 
-kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch")
-	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode));)
+kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch"; JOURNAL_VOLUME=1)
+	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode) $(if $(JOURNAL_VOLUME),-journal-volume));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
 upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load, and compare routine jobs (needs the git history)

@@ -59,6 +59,9 @@ func TestQuorumCommitIsLinearizable(t *testing.T) {
 		t.Skip("needs quorum commit")
 	}
 	c := testcluster.New(t, testcluster.Build(t, "."), 3, "pawl.commit=quorum", "transaction.state.log.num.partitions=3")
+	for _, n := range c.Nodes {
+		n.JournalDir = newJournalDir(t)
+	}
 	c.Start()
 	run, err := process.Start(exec.Command(c.Nodes[0].Binary, "verify", "--brokers", strings.Join(c.Addrs(), ","), "--model=strict", "--rate=300",
 		"--timeout=4s", fmt.Sprintf("--duration=%ds", 3**kills)), filepath.Join(t.ArtifactDir(), "verify.log"))

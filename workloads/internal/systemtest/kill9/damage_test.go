@@ -41,18 +41,52 @@ var damageKinds = map[string]func(data, earlier []byte) []byte{
 func written(data []byte) int { return len(bytes.TrimRight(data, "\x00")) }
 
 // damageCase is one kind of damage to one kind of file. An empty pattern is the whole directory.
-type damageCase struct{ pattern, how string }
+type damageCase struct {
+	pattern, how string
+	onVolume     bool // it hits pawl.journal.dir instead of the data directory
+}
+
+func allDamageCases() []damageCase {
+	cases := []damageCase{{how: "rolled back"}, {how: "removed"}}
+	kinds := fileKinds
+	if *journalVolume {
+		cases = append(cases, damageCase{how: "rolled back", onVolume: true}, damageCase{how: "removed", onVolume: true})
+		kinds = append(slices.Clone(kinds), "journal", "journal.synced")
+	}
+	for _, pattern := range kinds {
+		for _, how := range slices.Sorted(maps.Keys(damageKinds)) {
+			switch {
+			case pattern != "journal/*" || !*journalVolume:
+				cases = append(cases, damageCase{pattern: pattern, how: how})
+			case how != "rolled back": // each start renames the journal, so an earlier file has another path
+				cases = append(cases, damageCase{"*/*.journal", how, true})
+			}
+		}
+	}
+	return cases
+}
+
+func (d damageCase) dir(n *testcluster.Node) string {
+	if d.onVolume {
+		return n.JournalDir
+	}
+	return n.Dir
+}
+
+// readDirs returns the files of a stopped node's data directory and journal volume, by directory.
+func readDirs(t *testing.T, n *testcluster.Node) map[string]map[string][]byte {
+	dirs := map[string]map[string][]byte{n.Dir: readFiles(t, n.Dir)}
+	if n.JournalDir != "" {
+		dirs[n.JournalDir] = readFiles(t, n.JournalDir)
+	}
+	return dirs
+}
 
 // TestOneNodesFilesCostNothing damages each kind of file of one node in each way, each time
 // after a kill of all nodes, under transactions, compaction, reassignment and topic creation.
 func TestOneNodesFilesCostNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(*seed, 12))
-	cases := []damageCase{{"", "rolled back"}, {"", "removed"}}
-	for _, pattern := range fileKinds {
-		for _, how := range slices.Sorted(maps.Keys(damageKinds)) {
-			cases = append(cases, damageCase{pattern, how})
-		}
-	}
+	cases := allDamageCases()
 	rng.Shuffle(len(cases), func(i, j int) { cases[i], cases[j] = cases[j], cases[i] })
 	if *damages >= 0 {
 		cases = cases[:min(*damages, len(cases))]
@@ -69,8 +103,8 @@ func TestOneNodesFilesCostNothing(t *testing.T) {
 		commits = append(commits, &keys.writes)
 		admin := kadm.NewClient(c.Client())
 		victim.Stop()
-		earlier := readFiles(t, victim.Dir)
-		cleanMarker := earlier["clean"]
+		earlier := readDirs(t, victim)
+		cleanMarker := earlier[victim.Dir]["clean"]
 		victim.Start()
 
 		var created []string
@@ -78,7 +112,7 @@ func TestOneNodesFilesCostNothing(t *testing.T) {
 		for round, d := range cases {
 			c.AwaitInSync()
 			awaitProgress(t, commits)
-			awaitFile(t, victim, d.pattern)
+			awaitFile(t, d.dir(victim), d.pattern)
 			reassign(t, admin, victim, rng)
 			created = append(created, fmt.Sprint("created-", round))
 			c.MustRun("topic", "create", created[round], "--replication", "3")
@@ -90,9 +124,9 @@ func TestOneNodesFilesCostNothing(t *testing.T) {
 					n.Kill()
 				}
 			}
-			files := readFiles(t, victim.Dir)
-			earlier["clean"] = cleanMarker
-			t.Logf("round %d: %s %s", round, d.apply(t, victim.Dir, files, earlier, rng), d.how)
+			files, dir := readDirs(t, victim), d.dir(victim)
+			earlier[victim.Dir]["clean"] = cleanMarker
+			t.Logf("round %d: %s %s", round, d.apply(t, dir, files[dir], earlier[dir], rng), d.how)
 			earlier = files
 
 			// The delay of the last node is part of the fault. Every check must hold for any length of it.
@@ -131,10 +165,10 @@ func TestOneNodesFilesCostNothing(t *testing.T) {
 }
 
 // awaitFile waits until a running node has a file of a kind.
-func awaitFile(t *testing.T, n *testcluster.Node, pattern string) {
+func awaitFile(t *testing.T, dir, pattern string) {
 	testcluster.Await(t, func() error {
-		if names, _ := filepath.Glob(filepath.Join(n.Dir, pattern)); len(names) == 0 && pattern != "clean" {
-			return fmt.Errorf("node %d has no %s", n.ID, pattern)
+		if names, _ := filepath.Glob(filepath.Join(dir, pattern)); len(names) == 0 && pattern != "clean" {
+			return fmt.Errorf("%s has no %s", dir, pattern)
 		}
 		return nil
 	})
@@ -175,7 +209,13 @@ func (d damageCase) apply(t *testing.T, dir string, files, earlier map[string][]
 				write(name, data)
 			}
 		}
-		return "the directory"
+		if !d.onVolume {
+			return "the directory"
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil { // a missing path would count as a failure to mount
+			t.Fatal(err)
+		}
+		return "the journal volume"
 	}
 	source := files
 	if d.how == "rolled back" {
@@ -193,7 +233,7 @@ func (d damageCase) apply(t *testing.T, dir string, files, earlier map[string][]
 		names = changed
 	}
 	if len(names) == 0 && d.how == "rolled back" { // the earlier state is that there was none
-		return damageCase{d.pattern, "removed"}.apply(t, dir, files, earlier, rng)
+		return damageCase{d.pattern, "removed", d.onVolume}.apply(t, dir, files, earlier, rng)
 	}
 	if len(names) == 0 {
 		t.Fatalf("there is no %s to damage", d.pattern)

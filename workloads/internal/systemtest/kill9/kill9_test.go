@@ -180,6 +180,9 @@ type broker struct {
 }
 
 func newBroker(t *testing.T, binary string, args ...string) *broker {
+	if dir := newJournalDir(t); dir != "" {
+		args = append(args, "--set", "pawl.journal.dir="+dir)
+	}
 	b := &broker{t: t, binary: binary, dir: t.TempDir(), records: t.TempDir(), addr: testcluster.FreeAddress(t), args: args, logDir: t.ArtifactDir()}
 	t.Cleanup(func() {
 		b.kill()

@@ -54,6 +54,9 @@ func TestTransactionsSurviveKills(t *testing.T) {
 func newTxnCluster(t *testing.T, settings ...string) *testcluster.Cluster {
 	c := testcluster.New(t, testcluster.Build(t, "."), 3, append(settings, commitSetting(), "transaction.state.log.num.partitions=3",
 		"group.consumer.min.session.timeout.ms=6000", "group.consumer.session.timeout.ms=6000")...)
+	for _, n := range c.Nodes {
+		n.JournalDir = newJournalDir(t)
+	}
 	c.Start()
 	switchCommit(t, c.Addrs())
 	return c

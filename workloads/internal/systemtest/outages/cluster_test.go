@@ -33,6 +33,8 @@ const (
 
 var pawlBinary = flag.String("pawl", binDir+"/pawl", "absolute path of the pawl binary for nodes and commands")
 
+var journalVolume = flag.Bool("journal-volume", false, "give each pawl node a second disk for pawl.journal.dir, which the disk faults then hit")
+
 // system is Apache Kafka, or else pawl with this value of pawl.commit.
 type system string
 
@@ -59,6 +61,8 @@ type testbed struct {
 	client *kgo.Client // on testHost
 	events *recorder
 
+	hasJournalDisks bool
+
 	controller, victim, bystander host
 }
 
@@ -69,15 +73,21 @@ func startTestbed(t *testing.T, s system, fileSystem string, settings ...string)
 
 // startNodes is startTestbed on a network that exists. Without a file system, the data is in memory.
 func startNodes(t *testing.T, s system, fileSystem string, settings ...string) *testbed {
-	b := &testbed{t: t, events: newRecorder()}
+	b := &testbed{t: t, events: newRecorder(), hasJournalDisks: *journalVolume && s != kafka && fileSystem != ""}
 	for _, h := range nodeHosts {
 		b.Nodes = append(b.Nodes, cluster.NewNode(h.domainName(), filepath.Join(scratch, h.String())))
 		b.addrs = append(b.addrs, b.node(h).Addr)
 		if fileSystem != "" {
-			b.disk(h).create(t, fileSystem)
+			for _, d := range b.disks(h) {
+				d.create(t, fileSystem)
+			}
 		}
 	}
 	onHost := func(ctx context.Context, nodes []*cluster.Node, i int) ([]string, error) {
+		settings := slices.Clip(settings)
+		if b.hasJournalDisks {
+			settings = append(settings, "pawl.journal.dir="+string(b.journalDisk(nodeHosts[i])))
+		}
 		args, err := s.launcher(settings)(ctx, nodes, i)
 		return nodeHosts[i].command(args...).Args, err
 	}
@@ -101,6 +111,16 @@ func startNodes(t *testing.T, s system, fileSystem string, settings ...string) *
 func (b *testbed) node(h host) *cluster.Node { return b.Nodes[h-1] }
 func (b *testbed) disk(h host) disk          { return disk(b.node(h).DataDir()) }
 func (b *testbed) bootstrap() string         { return strings.Join(b.addrs, ",") }
+
+// journalDisk returns the disk that has a node's journal.
+func (b *testbed) journalDisk(h host) disk {
+	if b.hasJournalDisks {
+		return disk(filepath.Join(scratch, h.String(), "journal"))
+	}
+	return b.disk(h)
+}
+
+func (b *testbed) disks(h host) []disk { return slices.Compact([]disk{b.disk(h), b.journalDisk(h)}) }
 
 // pawl returns a command that runs against the cluster from the clients' host.
 func (b *testbed) pawl(args ...string) *exec.Cmd {

@@ -66,10 +66,10 @@ func cutFromController(b *testbed) { cut(b.t, b.victim, b.controller) }
 func cutFromBystander(b *testbed)  { cut(b.t, b.victim, b.bystander) }
 func cutFromClients(b *testbed)    { cut(b.t, b.victim, clientHost) }
 func dropLargePackets(b *testbed)  { dropAbove(b.t, 1400, b.victim, b.controller, b.bystander) }
-func freezeDisk(b *testbed)        { b.disk(b.victim).freeze(b.t) }
-func thawDisk(b *testbed)          { b.disk(b.victim).thaw(b.t) }
-func fillDisk(b *testbed)          { b.disk(b.victim).fill(b.t) }
-func freeDisk(b *testbed)          { must(b.t, os.Remove(b.disk(b.victim).ballast())) }
+func freezeDisk(b *testbed)        { b.journalDisk(b.victim).freeze(b.t) }
+func thawDisk(b *testbed)          { b.journalDisk(b.victim).thaw(b.t) }
+func fillDisk(b *testbed)          { b.journalDisk(b.victim).fill(b.t) }
+func freeDisk(b *testbed)          { must(b.t, os.Remove(b.journalDisk(b.victim).ballast())) }
 
 func restart(b *testbed) {
 	victim := b.node(b.victim)

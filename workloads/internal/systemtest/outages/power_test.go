@@ -63,12 +63,16 @@ func (b *testbed) cyclePower() {
 		must(b.t, n.Signal(syscall.SIGSTOP)) // so that no node reacts to the failure of a disk or a peer
 	}
 	for _, h := range nodeHosts {
-		b.disk(h).cutPower(b.t)
+		for _, d := range b.disks(h) {
+			d.cutPower(b.t)
+		}
 	}
 	for _, h := range nodeHosts {
 		b.node(h).Kill()
-		b.disk(h).unmount(b.t)
-		b.disk(h).mount(b.t)
+		for _, d := range b.disks(h) {
+			d.unmount(b.t)
+			d.mount(b.t)
+		}
 	}
 	for _, n := range b.Nodes {
 		must(b.t, n.Start())

@@ -49,7 +49,7 @@ wait $!
 status=$?
 exec 2>/dev/null
 kill -KILL $!
-for disk in ` + scratch + `/*/data; do flock $disk fsfreeze --unfreeze $disk; done
+for disk in ` + scratch + `/*/data ` + scratch + `/*/journal; do flock $disk fsfreeze --unfreeze $disk; done
 exit $status`
 
 func inSandbox() bool { return os.Getenv(sandboxVariable) != "" && os.Getppid() == 1 }
