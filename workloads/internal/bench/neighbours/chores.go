@@ -37,6 +37,7 @@ var chores = []phase{
 		sleep(ctx, 2*time.Second)
 		return ctx.Err()
 	}},
+	{"count", (*row).checkCount},
 }
 
 func (r *row) fillChoreTopic(ctx context.Context, segmentBytes, batches int, batch func(int) []byte) error {
@@ -50,7 +51,7 @@ func (r *row) fillChoreTopic(ctx context.Context, segmentBytes, batches int, bat
 	return r.produce(ctx, choreTopic, batches, batch)
 }
 
-// listAndDescribe sends what the tools of an operator do. It also checks that the neighbour's state exists.
+// listAndDescribe sends what the tools of an operator do.
 func (r *row) listAndDescribe(ctx context.Context) error {
 	topics, err := r.admin.ListTopics(ctx)
 	if err != nil {
@@ -77,8 +78,14 @@ func (r *row) listAndDescribe(ctx context.Context) error {
 			}
 		}
 	}
-	if _, err := r.admin.ListEndOffsets(ctx, topics.Names()...); err != nil || r.neighbour.count == nil {
-		return err
+	_, err = r.admin.ListEndOffsets(ctx, topics.Names()...)
+	return err
+}
+
+// checkCount fails unless all of the neighbour's state has lasted through the chores.
+func (r *row) checkCount(ctx context.Context) error {
+	if r.neighbour.count == nil {
+		return nil
 	}
 	count, err := r.neighbour.count(r, ctx)
 	if err == nil && count < r.size {

@@ -43,7 +43,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.IntSliceVar(&o.percents, "percent", []int{10, 100}, "sizes, in percent of the full one")
 	f.IntVar(&o.nodes, "nodes", 0, "nodes of each cluster (default 3, or 1 with --kafka)")
 	f.DurationVar(&o.lifetime, "lifetime", 24*time.Second,
-		"time after which groups and transactional ids expire at the full size; it must outlast their creation and the chores")
+		"time after which groups and transactional ids expire at the full size, tripled for Kafka; it must outlast their creation and the chores")
 	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "limit for one row")
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "print the phases of each row, and the longest step of each kind")
 }

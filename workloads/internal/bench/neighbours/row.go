@@ -40,7 +40,13 @@ type row struct {
 }
 
 // stateLifetime is the time after which groups and transactional ids expire.
-func (r *row) stateLifetime() time.Duration { return r.lifetime * time.Duration(100+r.percent) / 200 }
+func (r *row) stateLifetime() time.Duration {
+	lifetime := r.lifetime * time.Duration(100+r.percent) / 200
+	if r.system == systemKafka {
+		return 3 * lifetime // a new JVM is slow
+	}
+	return lifetime
+}
 
 // launcher shortens the intervals of the chores.
 func (r *row) launcher(dir string) cluster.Launcher {
