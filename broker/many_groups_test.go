@@ -192,15 +192,6 @@ func TestJoinsWithinTheAssignmentIntervalShareOneAssignment(t *testing.T) {
 	}
 }
 
-func (n *steppedNode) setConfig(kind kmsg.ConfigResourceType, resource, name, value string) {
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kind, ResourceName: resource, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
-	}}}
-	if r := n.ask(req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; r.ErrorCode != 0 {
-		n.tb.Fatalf("setting %s: %+v", name, r)
-	}
-}
-
 // BenchmarkLargestStepOfAJoin prints the CPU time of 1,000 members that join a group of 50 topics with 100 partitions. An
 // assignment costs in proportion to its group, so this is no stateKind.
 func BenchmarkLargestStepOfAJoin(b *testing.B) {
@@ -262,5 +253,21 @@ func TestScrapePrefersTheGroupThatCommittedLast(t *testing.T) {
 	n.ask(commitAll("without-members", "t", 0))
 	if groups := n.scrape().Groups; len(groups) != 1 || groups[0].ID != "without-members" {
 		t.Errorf("a scrape describes %+v, want the group that still commits", groups)
+	}
+}
+
+func TestEverySliceOfAListIsFiltered(t *testing.T) {
+	n := newSteppedNode(t, 3, fewShards(
+		metadata.Config{Name: "authorizer.class.name", Value: "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
+		metadata.Config{Name: "super.users", Value: "User:ANONYMOUS"})...)
+	abandonGroups(n, 20)
+	n.ask(&kmsg.CreateACLsRequest{Version: 1, Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: abandonedID(7), ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationDescribe, PermissionType: kmsg.ACLPermissionTypeAllow,
+	}}})
+	list := wire.Request{Body: &kmsg.ListGroupsRequest{}, Peer: wire.NoPeer}
+	list.Principal = "User:alice"
+	if groups := n.askAll(list)[0].(*kmsg.ListGroupsResponse).Groups; len(groups) != 1 || groups[0].Group != abandonedID(7) {
+		t.Errorf("alice sees %+v, want only %s", groups, abandonedID(7))
 	}
 }

@@ -145,7 +145,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	}
 
 	from := p.load.nextOffset
-	rt.startTask(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at Moment, out *Out) bool {
 		if p.unloaded {
 			return true
 		}

@@ -127,7 +127,7 @@ func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, 
 			whole.respond(resp, out)
 		}
 	}
-	rt.startTask(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at Moment, out *Out) bool {
 		for more := true; more && dispatched < len(parts); more = at.Budget.Spend(itemsPerKey) {
 			i, part := dispatched, r
 			dispatched++
@@ -157,7 +157,7 @@ func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at 
 		filter = rt.TakeListFilter(req.caller)
 	}
 	var sweep component.Sweep
-	rt.startTask(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at Moment, out *Out) bool {
 		for len(remaining) > 0 {
 			if remaining[0].unloaded {
 				req.fail(wire.ErrCoordinatorLoading, out)

@@ -32,6 +32,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -103,8 +104,8 @@ type Runtime struct {
 	lastSeq       uint64                // the last key used in inFlight
 	lastRequestID uint64                // the last key used in any partition.requests
 	calls         callQueues
-	tasks         []task // unfinished, in the order of their next slices
-	firstToWake   int    // the position in ledIndexes at which the next Wake begins
+	tasks         component.Tasks[Out] // replays, lists and requests with many keys
+	firstToWake   int                  // the position in ledIndexes at which the next Wake begins
 
 	// leaseEnd is when the broker's lease ends. Until then the broker may answer as the leader of its
 	// partitions without further proof that it still is.
@@ -249,7 +250,7 @@ func (rt *Runtime) takeInFlight(seq uint64) *partition {
 }
 
 // NextWake returns when Wake is due, or clock.Never. It is cheap, and may be early.
-func (rt *Runtime) NextWake() clock.Instant { return rt.wakeAt }
+func (rt *Runtime) NextWake() clock.Instant { return min(rt.wakeAt, rt.tasks.NextWake()) }
 
 // scheduleWake makes the runtime wake by the partition's next deadline.
 func (rt *Runtime) scheduleWake(p *partition) {
@@ -259,14 +260,21 @@ func (rt *Runtime) scheduleWake(p *partition) {
 	}
 }
 
-// Wake continues the tasks, retries loads, times out responses and runs the shards' timers. Once a shard has used up the
+// runInSlices calls slice now, which usually suffices, and then in later steps until it is done.
+func (rt *Runtime) runInSlices(slice func(Moment, *Out) (done bool), at Moment, out *Out) {
+	if !slice(at, out) {
+		rt.tasks.Continue(at, func(at Moment, out *Out) { rt.runInSlices(slice, at, out) })
+	}
+}
+
+// Wake continues a task, retries loads, times out responses and runs the shards' timers. Once a shard has used up the
 // budget, the others wait for the next call, which begins with them.
 func (rt *Runtime) Wake(at Moment, out *Out) {
+	rt.tasks.Wake(at, out)
 	if at.Now < rt.wakeAt {
 		return
 	}
 	rt.wakeAt = clock.Never
-	rt.continueTasks(at, out)
 	indexes, first, spent := rt.ledIndexes, rt.firstToWake, false
 	rt.firstToWake = 0
 	for i := range indexes {
