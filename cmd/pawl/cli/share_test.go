@@ -243,8 +243,9 @@ func TestGroupConfigWarnsOfSettingsThatWillNotWork(t *testing.T) {
 		}
 		return errs
 	}
-	for _, key := range []string{"share.assignor.offload.enable", "streams.num.warmup.replicas"} {
-		if got := warning(key + "=1"); !strings.Contains(got, key+" is a Kafka setting that has no effect") {
+	for _, setting := range []string{"share.assignor.offload.enable=false", "streams.num.warmup.replicas=1"} {
+		key, _, _ := strings.Cut(setting, "=")
+		if got := warning(setting); !strings.Contains(got, key+" is a Kafka setting that has no effect") {
 			t.Errorf("%s: the warning is %q", key, got)
 		}
 		p.line("group config workers --unset " + key)
