@@ -106,6 +106,9 @@ func (n *Node) Running() bool { return n.process.Running() }
 // Kill ends the node's process, and waits for that.
 func (n *Node) Kill() { n.process.Kill() }
 
+// Wait waits for the exit. It returns nil if the exit code is 0.
+func (n *Node) Wait() error { return n.process.Wait() }
+
 // Start starts the node's process, which must not be running.
 func (n *Node) Start() error {
 	p, err := process.Start(exec.Command(n.args[0], n.args[1:]...), filepath.Join(n.dir, "output"))
