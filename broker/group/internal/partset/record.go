@@ -1,6 +1,8 @@
 package partset
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/pawlbroker/pawl/broker/group/assignor"
@@ -23,7 +25,8 @@ func (set Set) Encode(b []byte) []byte {
 // same format without the epochs.
 func Read(r *kbin.Reader) Set {
 	n := r.CompactArrayLen()
-	var set Set
+	const minTopicBytes = 18
+	set := slices.Grow(Set(nil), max(min(int(n), len(r.Src)/minTopicBytes), 0))
 	for range n {
 		t := Topic{Topic: r.Uuid(), Partitions: format.ReadInts(r)}
 		format.EachTag(r, func(tag uint32, r *kbin.Reader) {

@@ -208,6 +208,7 @@ func CompareTopics(a, b metadata.TopicID) int { return slices.Compare(a[:], b[:]
 
 // ToTarget converts the set to a target assignment.
 func (set Set) ToTarget() (a assignor.Assignment) {
+	a = slices.Grow(a, len(set))
 	for _, t := range set {
 		a = append(a, assignor.TopicPartitions{Topic: t.Topic, Partitions: t.Partitions})
 	}

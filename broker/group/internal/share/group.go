@@ -81,7 +81,12 @@ func (g *group) isLinked() bool { return g.epoch != nil && g.epoch.linked }
 // subscribedTopics returns the names that any member subscribes to, sorted.
 func (g *group) subscribedTopics() []string {
 	names := map[string]bool{}
+	var last []string             // most members have the same subscription
 	for _, m := range g.members { //pawl:unordered sorted below
+		if slices.Equal(m.topicNames, last) {
+			continue
+		}
+		last = m.topicNames
 		for _, name := range m.topicNames {
 			names[name] = true
 		}

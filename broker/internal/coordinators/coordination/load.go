@@ -160,8 +160,12 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	}, at, out)
 }
 
-// minReplayRecords is the smallest slice of a replay, which keeps a load short even if the budget is tiny.
-const minReplayRecords = 16
+const (
+	// minReplayRecords is the smallest slice of a replay, which keeps a load short even if the budget is tiny.
+	minReplayRecords = 16
+	// replayBytesPerItem is how much of a record's value costs the budget one more item.
+	replayBytesPerItem = 128
+)
 
 // replaySlice replays the first records of res, and removes them from it.
 func (rt *Runtime) replaySlice(p *partition, res *job.Result, at Moment, out *Out) {
@@ -169,6 +173,7 @@ func (rt *Runtime) replaySlice(p *partition, res *job.Result, at Moment, out *Ou
 	for n := 0; len(res.Records) > 0 && (at.Budget.Spend(1) || n < minReplayRecords); n++ {
 		r := &res.Records[0]
 		res.Records = res.Records[1:]
+		at.Budget.Spend(len(r.Value) / replayBytesPerItem)
 		if r.Offset < p.load.nextOffset {
 			continue // the first batch may begin earlier
 		}
