@@ -10,7 +10,8 @@ import (
 //
 // The work consists of steps, and the Pacer controls its concurrency: the mean number of steps in progress, which may
 // be less than one. For each window of time it compares the slowest commit with the baseline, which is the usual
-// slowest commit of a window without background work. It then lowers or raises the concurrency.
+// slowest commit of a window without background work. It then lowers or raises the concurrency. A user waits for
+// a consumer's reads, so if they are the only work, they yield only once commits are also slow in absolute terms.
 //
 // No work starves: it is never slowed below a multiple of the append rate, so that it still catches up. A Pacer does no
 // I/O and no locking, and its times are on one monotonic clock. The zero Pacer has seen no appends.
@@ -27,6 +28,7 @@ type Pacer struct {
 	baseline     time.Duration // 0 if unknown
 	baselineAt   time.Duration // when it was last measured
 	busyUntil    time.Duration // when the latest step is expected to end
+	choresUntil  time.Duration // the same for the steps that are not a consumer's reads
 	concurrency  int64         // in units of 1/oneStep; 0 means oneStep
 
 	// A host's appends complete in order, and one at a time is timed.
@@ -42,6 +44,8 @@ const (
 	maxBaselineAge = 30 * time.Second
 	// harmlessLatency is tolerated however low the baseline is.
 	harmlessLatency = 2 * time.Millisecond
+	// catchUpLatency is tolerated while the only work is consumers' reads.
+	catchUpLatency = 20 * time.Millisecond
 
 	oneStep                        = 256
 	maxSlowdown                    = 8
@@ -109,11 +113,18 @@ func (p *Pacer) Committed(latency, now time.Duration) {
 	} else if now-p.baselineAt > maxBaselineAge {
 		p.baseline = 0
 	}
+	onlyConsumers := p.choresUntil <= p.latencyStart
+	tolerated := max(2*p.baseline, harmlessLatency)
+	if onlyConsumers {
+		tolerated = max(tolerated, catchUpLatency)
+	}
 	switch concurrency := cmp.Or(p.concurrency, oneStep); {
 	case !busy: // the next work may be of another kind
 		p.concurrency = concurrency + (oneStep-concurrency)/8
-	case p.slowest > max(2*p.baseline, harmlessLatency):
+	case p.slowest > tolerated:
 		p.concurrency = max(concurrency*2/3, minConcurrency)
+	case onlyConsumers && p.slowest < catchUpLatency/2:
+		p.concurrency = min(concurrency*2, maxConcurrency)
 	default:
 		p.concurrency = min(concurrency*5/4, maxConcurrency)
 	}
@@ -124,6 +135,13 @@ func (p *Pacer) Committed(latency, now time.Duration) {
 // It returns the time from the start of this step to the start of the next, which is 0 without appends. If it is less
 // than took, steps may overlap.
 func (p *Pacer) Period(moved int64, took, now time.Duration) time.Duration {
+	period := p.readPeriod(moved, took, now)
+	p.choresUntil = max(p.choresUntil, now+max(period, took))
+	return period
+}
+
+// readPeriod is Period for a consumer's read.
+func (p *Pacer) readPeriod(moved int64, took, now time.Duration) time.Duration {
 	period := min(took*oneStep/time.Duration(cmp.Or(p.concurrency, oneStep)), p.catchUpPeriod(moved, now))
 	p.busyUntil = max(p.busyUntil, now+max(period, took))
 	return period
@@ -148,14 +166,22 @@ func (p *Pacer) Pause(r *Result, took, now time.Duration) time.Duration {
 	if moved == 0 || wasCached {
 		return 0
 	}
+	if _, isRead := r.Job.(Read); isRead {
+		return p.pauseFor(p.readPeriod(moved, took, now), moved, took, now)
+	}
 	return p.Delay(moved, took, now)
 }
 
 // Delay returns how long a task must wait after a step that has just ended. All tasks share the concurrency, but the
 // bounds apply to each alone.
 func (p *Pacer) Delay(moved int64, took, now time.Duration) time.Duration {
+	return p.pauseFor(p.Period(moved, took, now), moved, took, now)
+}
+
+// pauseFor is Delay for a step whose period is known.
+func (p *Pacer) pauseFor(period time.Duration, moved int64, took, now time.Duration) time.Duration {
 	start := now - took
-	due := max(p.lastRelease, start) + p.Period(moved, took, now)
+	due := max(p.lastRelease, start) + period
 	due = min(due, now+MaxPause, start+maxSlowdown*took, start+p.catchUpPeriod(moved, now))
 	p.lastRelease = max(p.lastRelease, due)
 	if due-now < minPause {

@@ -14,7 +14,8 @@ const ms, mb = time.Millisecond, 1 << 20
 // A pacedDisk has one append at a time beside consumers, each of whose reads takes 4 ms.
 type pacedDisk struct {
 	job.Pacer
-	now time.Duration
+	now      time.Duration
+	compacts bool // the reads are those of compactions
 }
 
 // run lets time pass, and returns the mean number of reads in progress, in percent. The latency of a commit is a
@@ -23,6 +24,9 @@ func (d *pacedDisk) run(length time.Duration, consumers int, latency func(percen
 	const took, tick, window = 4 * ms, ms / 10, 100 * ms
 	write := job.Result{Job: job.Append{Write: storage.Write{Batches: []record.Batch{{0}}}}}
 	read := job.Result{Job: job.Read{Consumer: true}, Region: storage.Region{Len: mb}}
+	if d.compacts {
+		read = job.Result{Job: job.Compact{}, Progress: storage.CompactionProgress{ReadBytes: mb}}
+	}
 	readEnds := make([]time.Duration, consumers)
 	var recent []time.Duration // when the reads of the last window ended
 	busy, commitAt := time.Duration(0), d.now
@@ -67,7 +71,7 @@ func TestPacerFindsTheRateThatDoublesLatency(t *testing.T) {
 		"the live load rises":  {2 * ms, 20 * ms, 1, never, 90, 100},
 		"any read is too much": {ms, ms, 1, 1, 12, 50},
 	} {
-		var d pacedDisk
+		d := pacedDisk{compacts: true}
 		d.run(2*time.Second, 0, doublesAt(c.alone, never))
 		d.run(5*time.Second, c.consumers, doublesAt(c.base, c.limit))
 		if got := d.run(10*time.Second, c.consumers, doublesAt(c.base, c.limit)); got < c.low || got > c.high {
@@ -76,8 +80,34 @@ func TestPacerFindsTheRateThatDoublesLatency(t *testing.T) {
 	}
 }
 
+func TestConsumersYieldOnlyToSlowCommits(t *testing.T) {
+	for name, c := range map[string]struct {
+		base             time.Duration
+		limit, low, high int
+		alsoCompacts     bool
+	}{
+		"commits stay fast":            {ms, 30, 360, 400, false},
+		"commits become slow":          {5 * ms, 50, 100, 190, false},
+		"commits are slow anyway":      {20 * ms, 200, 130, 240, false},
+		"compaction runs at that time": {ms, 30, 12, 70, true},
+	} {
+		var d pacedDisk
+		latency := doublesAt(c.base, c.limit)
+		d.run(2*time.Second, 0, latency)
+		got := d.run(4*time.Second, 4, func(percent int) time.Duration {
+			if c.alsoCompacts {
+				d.Period(mb, ms, d.now)
+			}
+			return latency(percent)
+		})
+		if got < c.low || got > c.high {
+			t.Errorf("%s: reads are in progress %d%% of the time, want %d to %d", name, got, c.low, c.high)
+		}
+	}
+}
+
 func TestPacerForgetsAnOldBaseline(t *testing.T) {
-	var d pacedDisk
+	d := pacedDisk{compacts: true}
 	d.run(time.Second, 0, doublesAt(20*ms, 1))
 	d.run(35*time.Second, 1, doublesAt(5*ms, 30))
 	if got := d.run(time.Minute, 1, doublesAt(5*ms, 30)); got < 20 || got > 65 {
