@@ -475,9 +475,10 @@ neighbours: build $(if $(KAFKA),bin/kafka) ## a bystander's waits beside much st
 	bin/neighbours $(if $(KAFKA),--kafka 'bin/kafka/*') $(NEIGHBOURS)
 
 WITH_VOLUME = workloads/internal/bench/cloud/with-volume
-bench-cloud: bin/bench $(if $(KAFKA),bin/kafka) ## fixed rates and sustained throughput on a modelled cloud volume; Linux and root (KAFKA=1; BENCH holds flags)
-	$(WITH_VOLUME) 4096 bin/data-volume \
-		bin/bench --preset cloud --out bin/bench-cloud.jsonl --dir $(CURDIR)/bin/data-volume $(if $(KAFKA),--kafka 'bin/kafka/*') $(BENCH)
+bench-cloud: bin/bench $(if $(KAFKA),bin/kafka) ## fixed rates and sustained throughput on a modelled cloud volume; Linux and root (KAFKA=1; JOURNAL=1 adds a volume for pawl's journal; BENCH holds flags)
+	$(WITH_VOLUME) 4096 bin/data-volume $(if $(JOURNAL),$(WITH_VOLUME) 2048 bin/journal-volume) \
+		bin/bench --preset cloud --out bin/bench-cloud.jsonl --dir $(CURDIR)/bin/data-volume $(if $(KAFKA),--kafka 'bin/kafka/*') \
+		$(if $(JOURNAL),--journal-dir $(CURDIR)/bin/journal-volume --baseline bin/pawl) $(BENCH)
 
 bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/throughput.svg
 	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl

@@ -61,7 +61,7 @@ func (s *suite) ensureDeployment(ctx context.Context, r row, c results.Contender
 func (s *suite) launcher(key deploymentKey) cluster.Launcher {
 	switch key.system {
 	case results.Pawl:
-		return cluster.Pawl(s.pawl, cluster.Config{KeyStore: s.keyStore, Settings: s.pawlSettings})
+		return cluster.Pawl(s.pawl, cluster.Config{KeyStore: s.keyStore, Settings: s.pawlSettings, JournalsDir: s.journalsDir})
 	case results.Baseline:
 		return cluster.Pawl(s.baseline, cluster.Config{KeyStore: s.keyStore})
 	case results.Kafka:

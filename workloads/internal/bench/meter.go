@@ -80,7 +80,7 @@ func (t *topic) meter(ctx context.Context, dir direction, run func() (load.Resul
 	return sample, result, nil
 }
 
-// writtenBytes returns how much has been written to the devices that hold the brokers' files.
+// writtenBytes returns how much has been written to the devices of the data and of the journals.
 func (s *suite) writtenBytes() (int64, bool) { return disk.WrittenBytes(s.dirs()...) }
 
 // meterProduce meters a load that writes, and verifies what was acknowledged.

@@ -70,7 +70,7 @@ var presets = map[string]map[string]string{
 type options struct {
 	pawl, baseline, kafkaClassPath string
 	pawlSettings, kafkaSettings    []string
-	dir                            string
+	dir, journalDir                string
 	out, profileDir                string
 
 	preset                           string
@@ -96,6 +96,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&o.pawlSettings, "pawl-set", nil, "key=value for pawl, but not for the baseline")
 	f.StringArrayVar(&o.kafkaSettings, "kafka-set", nil, "key=value for Kafka")
 	f.StringVar(&o.dir, "dir", "/var/tmp", "parent of the data directories, on the disk to measure")
+	f.StringVar(&o.journalDir, "journal-dir", "", "parent of pawl.journal.dir for pawl, but not for the baseline")
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
 	f.StringVar(&o.preset, "preset", "short",

@@ -32,6 +32,7 @@ import (
 type suite struct {
 	*options
 	workDir       string
+	journalsDir   string        // below --journal-dir, or empty
 	resultEncoder *json.Encoder // writes the result file
 	progress      io.Writer
 	started       time.Time
@@ -57,7 +58,12 @@ func run(ctx context.Context, o *options, progress io.Writer) (err error) {
 	if s.workDir, err = os.MkdirTemp(o.dir, "pawl-bench-"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, s.stopAll(), os.RemoveAll(s.workDir)) }()
+	defer func() { err = errors.Join(err, s.stopAll(), os.RemoveAll(s.workDir), os.RemoveAll(s.journalsDir)) }()
+	if o.journalDir != "" {
+		if s.journalsDir, err = os.MkdirTemp(o.journalDir, "pawl-bench-"); err != nil {
+			return err
+		}
+	}
 	out, err := os.Create(o.out)
 	if err != nil {
 		return err
@@ -307,7 +313,10 @@ func (s *suite) awaitIdle(ctx context.Context) error {
 
 // dirs returns the directories that hold the brokers' files.
 func (s *suite) dirs() []string {
-	return []string{s.workDir}
+	if s.journalsDir == "" {
+		return []string{s.workDir}
+	}
+	return []string{s.workDir, s.journalsDir}
 }
 
 func (s *suite) logf(format string, args ...any) {

@@ -23,6 +23,8 @@ type Config struct {
 	// KeyStore is a PEM file with a key and its certificate. It enables Node.TLSAddr.
 	KeyStore string
 	Settings []string // key=value
+	// JournalsDir, if set, gets a new directory for the journals of each pawl node.
+	JournalsDir string
 }
 
 // writeProperties stores the configuration of node i, which pawl and Kafka both accept, and
@@ -59,7 +61,15 @@ func (c Config) writeProperties(nodes []*Node, i int, defaults ...string) (strin
 // Pawl launches a pawl binary.
 func Pawl(binary string, config Config) Launcher {
 	return func(_ context.Context, nodes []*Node, i int) ([]string, error) {
-		path, err := config.writeProperties(nodes, i)
+		var defaults []string
+		if config.JournalsDir != "" {
+			dir, err := os.MkdirTemp(config.JournalsDir, "node-")
+			if err != nil {
+				return nil, err
+			}
+			defaults = append(defaults, "pawl.journal.dir="+dir)
+		}
+		path, err := config.writeProperties(nodes, i, defaults...)
 		return []string{binary, "serve", "--config", path, "--http", nodes[i].HTTPAddr}, err
 	}
 }
