@@ -167,6 +167,6 @@ func (t *Table) Confirm(topic string, index int32, at Moment, out *Out) {
 	})
 }
 
-// MetadataRecent reports whether the broker's lease is valid, or expired less than Config.ConfirmTimeout ago.
+// MetadataRecent reports whether the broker's lease is valid, or expired too recently for its metadata to be stale.
 // The controller has then confirmed the metadata recently enough for background work.
 func (t *Table) MetadataRecent(now clock.Instant) bool { return t.catalog.MetadataRecent(now) }

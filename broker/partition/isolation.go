@@ -9,7 +9,6 @@ package partition
 import (
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -25,9 +24,8 @@ var errSuspended = fmt.Errorf("%w: neither the controller nor the other replicas
 // isolation detects that this broker cannot serve the partitions that its metadata says it leads.
 type isolation struct {
 	*local.Catalog
-	reachability   *reachability
-	sessionTimeout time.Duration // broker.session.timeout.ms, or 0 until the node has joined
-	reviewAt       clock.Instant // the earliest time of the next review
+	reachability *reachability
+	reviewAt     clock.Instant // the earliest time of the next review
 	// checkingSince is when the broker began to ask the other replicas, or clock.Never while it gets leases.
 	checkingSince clock.Instant
 	stale         bool // see Table.MetadataStale
@@ -56,13 +54,11 @@ func (t *Table) MayBeAhead(node metadata.NodeID, now clock.Instant) bool {
 	return now >= peer.expiresAt || peer.offset > t.catalog.Image.Offset()
 }
 
+// configure sets StaleAfter, which is also how long a leader serves without any confirmation. It asks the other replicas
+// during the second half. A low ConfirmTimeout must not make a broker stale between two heartbeats.
 func (s *isolation) configure(cfg metadata.BrokerConfig, _ clock.Instant) {
-	s.sessionTimeout = local.Millis(cfg.Int("broker.session.timeout.ms"))
-}
-
-// limit is how long a leader serves without any confirmation. It asks the other replicas during the second half.
-func (s *isolation) limit() time.Duration {
-	return max(s.ConfirmTimeout, min(s.sessionTimeout/3, defaultConfirmTimeout))
+	floorMillis := max(cfg.Int("broker.session.timeout.ms")/3, 2*cfg.Int("broker.heartbeat.interval.ms"))
+	s.StaleAfter = max(s.ConfirmTimeout, min(local.Millis(floorMillis), defaultConfirmTimeout))
 }
 
 // checkFrom returns when the checks begin, unless the lease is renewed.
@@ -70,7 +66,7 @@ func (s *isolation) checkFrom() clock.Instant {
 	if s.LeaseEnd == clock.Never || s.Image.FeatureLevel() < metadata.LevelAvailability {
 		return clock.Never
 	}
-	return s.LeaseEnd.Add(s.limit() / 2)
+	return s.LeaseEnd.Add(s.StaleAfter / 2)
 }
 
 func (s *isolation) nextWake() clock.Instant {
@@ -89,7 +85,7 @@ func (s *isolation) leaseRenewed(at Moment, out *Out) {
 }
 
 func (s *isolation) review(at Moment, out *Out) {
-	s.reviewAt = at.Now.Add(s.limit() / 6)
+	s.reviewAt = at.Now.Add(s.StaleAfter / 6)
 	s.reachability.review(at.Now, out)
 	checking := at.Now >= s.checkFrom()
 	if checking {
@@ -99,8 +95,8 @@ func (s *isolation) review(at Moment, out *Out) {
 		s.checkingSince = clock.Never
 	}
 	// After a pause of the process the lease is old, but the others have yet to be asked.
-	cutoff := at.Now.Add(-s.limit())
-	s.stale = s.LeaseEnd <= cutoff && s.checkingSince <= at.Now.Add(-s.limit()/2)
+	cutoff := at.Now.Add(-s.StaleAfter)
+	s.stale = s.LeaseEnd <= cutoff && s.checkingSince <= at.Now.Add(-s.StaleAfter/2)
 	if !checking && s.suspended == 0 {
 		return
 	}
@@ -140,7 +136,7 @@ func (s *isolation) notifyPeers(out *Out) {
 
 func (s *isolation) handleNotice(notice *wire.LeaderCheck, now clock.Instant) {
 	if s.Broker(notice.Node) != nil {
-		s.stalePeers[notice.Node] = stalePeer{metadata.Offset(notice.SentAt), now.Add(s.limit() / 2)}
+		s.stalePeers[notice.Node] = stalePeer{metadata.Offset(notice.SentAt), now.Add(s.StaleAfter / 2)}
 	}
 }
 

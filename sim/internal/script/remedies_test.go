@@ -226,3 +226,14 @@ func TestFencedBrokerStaysListedForLibrdkafka(t *testing.T) {
 		e.requireEqual("the brokers that librdkafka gets later", e.listedBrokers(2, "librdkafka"), []node{1, 2})
 	})
 }
+
+func TestMetadataStaysRecentWithAConfirmTimeoutBelowTheHeartbeatInterval(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.Timing = swarm.Timing{LeaseMillis: -1, HeartbeatMillis: 1000, ConfirmMillis: 100}
+		e.boot(3, 1)
+		e.RunFor(time.Second)
+		e.never(5*time.Second, "retention and compaction pause between two heartbeats", func() bool {
+			return !e.Machine(2).Node.Table().MetadataRecent(e.Machine(2).Now())
+		})
+	})
+}

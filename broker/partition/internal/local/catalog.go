@@ -37,6 +37,7 @@ type Catalog struct {
 
 	Dirs           []*Directory  // by job.Dir
 	ConfirmTimeout time.Duration // how long a read waits for confirmation
+	StaleAfter     time.Duration // how long after its lease the broker's metadata counts as stale
 
 	FullBrokers  int          // brokers with a full disk
 	anyDirFault  bool         // some broker has a full or offline directory
@@ -48,7 +49,7 @@ func NewCatalog(node replica.Node, confirmTimeout time.Duration, stats *Stats) *
 	return &Catalog{
 		Events: Dispatcher{byType: map[reflect.Type][]ResultFunc{}, byTicket: map[job.Ticket]ResultFunc{}},
 		Topics: map[string]*Topic{}, TopicsByID: map[metadata.TopicID]*Topic{},
-		Node: node, ConfirmTimeout: confirmTimeout, Stats: stats,
+		Node: node, ConfirmTimeout: confirmTimeout, StaleAfter: confirmTimeout, Stats: stats,
 	}
 }
 
@@ -246,7 +247,7 @@ func (c *Catalog) HasLease(at Moment) bool { return at.Now < c.LeaseEnd }
 
 // MetadataRecent reports whether the lease is valid, or ended recently enough for background work.
 func (c *Catalog) MetadataRecent(now clock.Instant) bool {
-	return c.LeaseEnd > 0 && now.Add(-c.ConfirmTimeout) < c.LeaseEnd
+	return c.LeaseEnd > 0 && now.Add(-c.StaleAfter) < c.LeaseEnd
 }
 
 // WantsQuorumCommit reports whether a topic has pawl.commit=quorum, and the cluster's feature level allows it. A static
