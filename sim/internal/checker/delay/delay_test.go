@@ -233,18 +233,29 @@ func TestRequestFollowsATopicThatLosesItsName(t *testing.T) {
 }
 
 func TestAHandoverDelaysAnElectionOnlyBriefly(t *testing.T) {
-	requireBoundedElection(t, kafka.Preferred)
+	requireBounded(t, newFixture(t), &kmsg.ElectLeadersRequest{ElectionType: kafka.Preferred})
 }
 
 func TestReportsDelayAnUncleanElectionOnlyBriefly(t *testing.T) {
-	requireBoundedElection(t, kafka.Unclean)
+	requireBounded(t, newFixture(t), &kmsg.ElectLeadersRequest{ElectionType: kafka.Unclean})
 }
 
-func requireBoundedElection(t *testing.T, electionType int8) {
+func TestPartsDelayARequestOnlyBriefly(t *testing.T) {
+	f := newFixture(t, func(cfg *swarm.Config) { cfg.Admission.SliceItems = 1 })
+	requireBounded(t, f, &kmsg.DeleteTopicsRequest{TopicNames: []string{"a", "b", "c"}})
+}
+
+func TestAWipedVoterExcusesNoRequestWhileTheOthersAreQuiet(t *testing.T) {
 	f := newFixture(t)
+	f.follower.ReplaceAllDisks()
+	requireBounded(t, f, &kmsg.DeleteTopicsRequest{TopicNames: []string{"a"}})
+}
+
+// requireBounded heals the cluster, and requires a violation by a request that never gets a response.
+func requireBounded(t *testing.T, f *fixture, body kmsg.Request) {
 	f.Config.Commit = swarm.QuorumByDefault
 	var req broker.Request
-	req.Body = &kmsg.ElectLeadersRequest{ElectionType: electionType}
+	req.Body = body
 	f.beginRequest(f.Machine(f.partition().Leader), &req) // no node has it, so it stays pending
 	f.follower.Heal()
 	f.Net.Heal()

@@ -207,8 +207,14 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 	}
 	controller := d.controller.NodeID()
 	var voters []clock.Instant
-	for _, voter := range d.controller.Voters() {
-		voters = append(voters, d.nodesQuiet(controller, voter))
+	for _, member := range d.controller.Node.Quorum().Members() {
+		switch node := metadata.NodeID(member.Node); {
+		case !member.Voter:
+		case hasNewDisk(d.cluster.Machine(node), member): // it does not vote until it has replaced this member
+			voters = append(voters, d.notQuiet())
+		default:
+			voters = append(voters, d.nodesQuiet(controller, node))
+		}
 	}
 	if len(voters) == 0 {
 		return d.notQuiet()
@@ -227,6 +233,11 @@ func (d *disturbances) quorumQuiet(nodes ...metadata.NodeID) clock.Instant {
 		quiet = max(quiet, d.nodesQuiet(d.cluster.NodeIDs()...))
 	}
 	return quiet
+}
+
+// hasNewDisk reports whether a member of the quorum is a data directory that its machine has lost.
+func hasNewDisk(m *cluster.Machine, member quorum.Member) bool {
+	return m.Node != nil && m.Node.Quorum() != nil && m.Node.Quorum().Incarnation() != member.Incarnation
 }
 
 // reachQuiet returns the time from which a partition, its unfenced replicas and the link from a sender to its leader

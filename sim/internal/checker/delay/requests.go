@@ -75,6 +75,9 @@ func (c *checker) beginRequest(m *cluster.Machine, req *broker.Request) {
 		c.machines[m.Index].movesLogs = true
 	}
 	c.addAPIWaits(&r, req)
+	if c.Config.Admission.SliceItems > 0 { // with tiny slices, each topic is a part with a commit of its own
+		r.limit *= time.Duration(max(changedTopics(req.Body), 1))
+	}
 	c.addShareWaits(&r, req.Body)
 	c.addTieringWaits(&r, req.Body)
 	// A topic that moves to the trash loses its name, but the request goes on waiting for its replicas.
@@ -176,6 +179,25 @@ func (c *checker) addAPIWaits(r *request, req *broker.Request) {
 			r.scope, r.limit = needsEverything, 2*r.limit+c.planningTime()
 		}
 	}
+}
+
+// changedTopics returns how many topics a request to the controller may create, change or delete.
+func changedTopics(req kmsg.Request) int {
+	switch req := req.(type) {
+	case *kmsg.CreateTopicsRequest:
+		return len(req.Topics)
+	case *kmsg.CreatePartitionsRequest:
+		return len(req.Topics)
+	case *kmsg.DeleteTopicsRequest:
+		return len(req.Topics) + len(req.TopicNames)
+	case *kmsg.IncrementalAlterConfigsRequest:
+		return len(req.Resources)
+	case *kmsg.MetadataRequest:
+		if req.AllowAutoTopicCreation || req.Version < 4 {
+			return len(req.Topics)
+		}
+	}
+	return 0
 }
 
 func (r *request) add(topic string, id metadata.TopicID, index int32) {
