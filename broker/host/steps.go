@@ -132,7 +132,7 @@ func (m *stepMeter) report(took time.Duration, now clock.Instant) {
 func describeEvent(ev broker.Event) (kind, subject string) {
 	switch ev := ev.(type) {
 	case nil:
-		return "output", ""
+		return "sending responses and jobs", ""
 	case inspection:
 		return "metrics", ""
 	case broker.Wake:

@@ -29,7 +29,11 @@ func (a *App) targetFlag(cmd *cobra.Command) string {
 		return ""
 	case cmd.Flags().Changed("brokers"), cmd.Flags().Changed("profile"), a.config[serversKey] != "":
 		// The default profile would apply to a command without the flag.
-		return "--brokers " + terminal.ShellQuote(strings.Join(a.brokers, ","))
+		flag := "--brokers " + terminal.ShellQuote(strings.Join(a.brokers, ","))
+		if a.configFile != "" {
+			flag += " --command-config " + terminal.ShellQuote(a.configFile)
+		}
+		return flag
 	}
 	return ""
 }
@@ -52,7 +56,8 @@ func addTarget(root *cobra.Command, flag string) func(string) string {
 		for i := 1; i < len(parts); i++ {
 			words := append(strings.Fields(advisedPath.FindString(parts[i])), "", "")
 			isClient := connects[words[0]] || connects[words[0]+" "+words[1]]
-			if isClient && !ownTarget.MatchString(parts[i]) {
+			isForAnother := strings.Contains(parts[i-1], "an administrator can") // whose login differs
+			if isClient && !isForAnother && !ownTarget.MatchString(parts[i]) {
 				parts[i] = flag + " " + parts[i]
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +19,7 @@ func TestAdvisedCommandsGetTheProfile(t *testing.T) {
 		"see pawl group list; or give --brokers":          "see pawl --profile p group list; or give --brokers",
 		"read them with pawl consume t --brokers other:1": "",
 		"run pawl profile use none, or pawl version":      "",
+		"an administrator can do it with pawl acl create": "",
 		"a pawl topic is, as pawl ":                       "",
 	} {
 		if want == "" {
@@ -53,6 +56,18 @@ func TestResultsAndNotesNameTheProfileButJSONIsUnchanged(t *testing.T) {
 	}
 	if !strings.Contains(stderr, rewritten) {
 		t.Errorf("the note is %q", stderr)
+	}
+	run("profile use p")
+	login := filepath.Join(home, "login.properties")
+	if err := os.WriteFile(login, []byte("bootstrap.servers=b:1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	stdout, stderr = run("probe --command-config " + login)
+	if !strings.Contains(stdout, "--command-config "+login) {
+		t.Errorf("the advice has lost the login: %q", stdout)
+	}
+	if !strings.Contains(stderr, "using b:1, which overrides profile p") {
+		t.Errorf("a command that changes state does not name its cluster: %q", stderr)
 	}
 	if stdout, _ := run("probe --profile p --json"); !strings.Contains(stdout, advice) {
 		t.Errorf("the JSON is %q", stdout)

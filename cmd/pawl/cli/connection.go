@@ -92,7 +92,7 @@ func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
 				"remove one of them", name, override)
 		}
 	}
-	if byFlag || a.Getenv(profile.Variable) != "" {
+	if byFlag || a.Getenv(profile.Variable) != "" || !isReadOnly(cmd) {
 		a.printNote(fmt.Sprintf("using %s, which overrides profile %s", override, name))
 	}
 	return profile.None, nil

@@ -34,7 +34,8 @@ func (a *App) topicNames(cmd *cobra.Command, args []string) error {
 		case i > 0 && isFlagWord(cmd, name):
 			return Usage("unexpected argument %q: if it is a topic, name it first", name)
 		}
-		if err := metadata.ValidateTopicName(name); err != nil && !metadata.IsTrashName(name) {
+		isDeletedTopic := cmd.Name() != "create" && len(name) == len(metadata.TrashName(metadata.OriginalName(name), metadata.TopicID{}))
+		if err := metadata.ValidateTopicName(name); err != nil && !isDeletedTopic {
 			return Usage("%v", err)
 		}
 	}

@@ -72,6 +72,8 @@ func TestSlipAmongSeveralNamesChangesNothing(t *testing.T) {
 		"delete kept dry-run":                                      "name it first",
 		"delete kept profile test":                                 "name it first",
 		"delete kept \u2013dry-run":                                "characters other than",
+		"create t b@d":                                             "characters other than",
+		"delete kept b@d":                                          "characters other than",
 		"delete kept other,":                                       "characters other than",
 	} {
 		p.refused(ExitUsage, want, strings.Fields("topic "+line)...)
