@@ -47,7 +47,7 @@ var exemptPackages = []string{
 	"broker/host", "broker/tcp", "broker/peer", "broker/internal/socket", "broker/standalone", "broker/admin",
 	"broker/internal/httpproxy", "broker/internal/registry/registryhttp", "broker/internal/registry/schemas", "broker/internal/web",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
-	"internal/descriptors", "internal/kclient/franz", "internal/longtest", "internal/memory",
+	"internal/descriptors", "internal/journaldir/osmount", "internal/kclient/franz", "internal/longtest", "internal/memory",
 	"internal/samefile", "internal/ports", "internal/process", "internal/procstat", "internal/rudehttp", "internal/registry/schema",
 	"internal/objstore/azure", "internal/objstore/backend", "internal/objstore/internal/transfer",
 	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",
