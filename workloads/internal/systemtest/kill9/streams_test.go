@@ -28,7 +28,8 @@ const (
 // No active task may have two owners, no member may be lost, zombies must be fenced, and the output must have each
 // input record once.
 func TestStreamsGroupSurvivesKills(t *testing.T) {
-	c := newTxnCluster(t, "group.streams.initial.rebalance.delay.ms=0",
+	// With an assignment interval, a leave and the next join would share an assignment, in which no task moves.
+	c := newTxnCluster(t, "group.streams.initial.rebalance.delay.ms=0", "group.streams.assignment.interval.ms=0",
 		fmt.Sprint("group.streams.session.timeout.ms=", streamsTimeoutMillis), fmt.Sprint("group.streams.max.session.timeout.ms=", streamsTimeoutMillis))
 	c.CreateTopic(topic, partitions)
 	c.CreateTopic(streamsOutput, partitions)
