@@ -22,6 +22,7 @@ func TestPrometheusScrapesACluster(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.HTTP = testcluster.FreeAddress(t)
 	}
+	c.Nodes[0].JournalDir = t.TempDir() // so that this node exports every metric
 	p := startPrometheus(t, c)
 	c.Start()
 	c.CreateTopic("orders", 3)
