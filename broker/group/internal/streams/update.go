@@ -87,11 +87,12 @@ func (u *memberUpdate) run(r *wire.Request, at shard.Moment) error {
 }
 
 // mayAssign reports whether the assignment interval allows a target assignment. A lone member does not wait for its first
-// tasks.
+// tasks, nor a group for the effect of a changed setting.
 func (u *memberUpdate) mayAssign(at shard.Moment) bool {
 	g := u.group
 	isAlone := len(g.members) == 0 || len(g.members) == 1 && u.old != nil
-	return isAlone && u.target.Empty() || at.Now >= g.Pace.Due(&g.Base, "streams.assignment.interval.ms")
+	isReconfigured := !slices.Equal(u.epoch.configs, g.configs)
+	return isAlone && u.target.Empty() || isReconfigured || at.Now >= g.Pace.Due(&g.Base, "streams.assignment.interval.ms")
 }
 
 // resolveMember selects the existing, new or returning member that the heartbeat is from, or returns the error
