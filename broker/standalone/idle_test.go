@@ -19,6 +19,19 @@ func TestIdlePartitionIsSmall(t *testing.T) {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("the race detector pads small allocations; the ordinary build checks this limit")
 	}
+	// The first such run of a process also fills caches that belong to no partition, and to no node.
+	t.Run("warm-up", func(t *testing.T) { bytesPerIdlePartition(t, partitions) })
+	got := bytesPerIdlePartition(t, partitions)
+	if runtime.GOOS != "linux" {
+		got -= pathBytes
+	}
+	if got > limit {
+		t.Errorf("%d bytes for each partition, want at most %d", got, limit)
+	}
+}
+
+// bytesPerIdlePartition starts a node, writes once to each partition of a new topic, and returns their live heap.
+func bytesPerIdlePartition(t *testing.T, partitions int64) int64 {
 	w := dial(t, serve(t))
 	create := func(name string, partitions int32) {
 		req := kmsg.NewPtrCreateTopicsRequest()
@@ -33,7 +46,7 @@ func TestIdlePartitionIsSmall(t *testing.T) {
 	create("warm", 1)
 	w.write("warm", "v")
 	before := live()
-	create("idle", partitions)
+	create("idle", int32(partitions))
 	created := live()
 	for i := range int32(partitions) {
 		req := produceOf("idle", plain("v"))
@@ -44,13 +57,7 @@ func TestIdlePartitionIsSmall(t *testing.T) {
 	}
 	written := live()
 	t.Logf("%d bytes for each partition, %d once it was written", (created-before)/partitions, (written-before)/partitions)
-	got := (written - before) / partitions
-	if runtime.GOOS != "linux" {
-		got -= pathBytes
-	}
-	if got > limit {
-		t.Errorf("%d bytes for each partition, want at most %d", got, limit)
-	}
+	return (written - before) / partitions
 }
 
 // live is how many bytes of the heap are in use.
