@@ -5,14 +5,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
@@ -21,18 +24,30 @@ import (
 func recoverRemote(a *cli.App) *cobra.Command {
 	var from, history string
 	var source objstore.URL
-	var names []string
+	var names, set []string
+	settings := map[string]string{}
 	cmd := &cobra.Command{
 		Use:   "remote --from URL",
 		Short: "Serve the tiered topics of a lost cluster from its object store",
 		Long: `Create the tiered topics of a lost cluster in a running one, with their names, settings and uploaded records at their offsets.
 
 If URL is the running cluster's pawl.remote.url, that cluster takes over the prefix. Otherwise the objects are copied to its own
-prefix, and URL is only read. The command needs access to both. It is rejected while the other cluster runs.`,
+prefix, and URL is only read. The command needs access to both. It is rejected while the other cluster runs.
+
+The topics' retention applies at once. To keep the records that have become too old, add --set retention.ms=-1.`,
 		Example: "  pawl recover remote --from s3://my-bucket/east --dry-run\n  pawl recover remote --from s3://my-bucket/east --topic events --yes",
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if source, err = objstore.ParseURL(from); err != nil {
 				return cli.Usage("--from: %v", err)
+			}
+			for _, setting := range set {
+				name, value, ok := strings.Cut(setting, "=")
+				if !ok || name == "" || name == "remote.storage.enable" {
+					return cli.Usage("--set %s: want a topic setting as key=value, other than remote.storage.enable", setting)
+				}
+				if settings[name], err = units.Expand(name, value); err != nil {
+					return cli.Usage("--set %v", err)
+				}
 			}
 			return nil
 		},
@@ -40,10 +55,11 @@ prefix, and URL is only read. The command needs access to both. It is rejected w
 	cmd.Flags().StringVar(&from, "from", "", "the lost cluster's pawl.remote.url")
 	cmd.Flags().StringVar(&history, "history", "", "recover this copy of the lost cluster, as the plan names it (default the last to use URL)")
 	cmd.Flags().StringArrayVar(&names, "topic", nil, "recover only this topic; may be repeated")
+	cmd.Flags().StringArrayVar(&set, "set", nil, "topic setting as key=value, which replaces that of every recovered topic; may be repeated")
 	return storeCommand(a, cmd, func(ctx context.Context, c *storeCluster) (recoveryPlan, error) {
 		p := &remotePlan{
 			From: source.String(), To: c.url.String(), Topics: []*remotetopic.Topic{}, Present: []string{}, Omitted: []omission{},
-			ctx: ctx, cluster: c, chosen: history,
+			ctx: ctx, cluster: c, chosen: history, settings: settings,
 		}
 		return p, p.prepare(source, names)
 	})
@@ -62,9 +78,10 @@ type remotePlan struct {
 	ctx          context.Context
 	cluster      *storeCluster
 	claims       []foreignClaim
-	catalogs     []foreignClaim // also the retired ones; that of History is the first
-	chosen       string         // --history
-	diverged     bool           // a planned topic has records in another history
+	catalogs     []foreignClaim    // also the retired ones; that of History is the first
+	chosen       string            // --history
+	settings     map[string]string // --set
+	diverged     bool              // a planned topic has records in another history
 	storeID      objstore.StoreID
 	otherMarkers []string
 }
@@ -166,6 +183,9 @@ func (p *remotePlan) addTopic(source objstore.Store, topic storeclaim.Topic) err
 	if err != nil {
 		return err
 	}
+	t.Configs = map[string]string{}
+	maps.Copy(t.Configs, topic.Configs)
+	maps.Copy(t.Configs, p.settings)
 	p.Topics = append(p.Topics, t)
 	if err := p.validate(t); err != nil {
 		return fmt.Errorf("%w; --topic selects the others", err)
@@ -188,11 +208,17 @@ func (p *remotePlan) describe(w io.Writer) {
 	for _, name := range p.Present {
 		fmt.Fprintf(w, "%s: already in this cluster\n", name)
 	}
+	if len(p.Present) > 0 && len(p.settings) > 0 {
+		fmt.Fprintln(w, "--set does not change the topics that are already in this cluster.")
+	}
 	for _, o := range p.Omitted {
 		o.describe(w)
 	}
 	if p.InPlace {
 		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings.")
+		if len(p.Topics) > 0 && p.settings["retention.ms"] == "" {
+			fmt.Fprintln(w, "To keep the records that have become too old, add --set retention.ms=-1.")
+		}
 	} else if len(p.Topics) > 0 {
 		fmt.Fprintf(w, "The objects are copied to %s.\n", p.To)
 	}

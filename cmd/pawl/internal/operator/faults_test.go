@@ -154,7 +154,9 @@ var storeGenerators = []generator{
 		w.damageObject(t, pick(w, w.objects(fmt.Sprintf("%x", t.id))...), w.chance(2))
 	}},
 	{name: "recover store", weight: 1, draw: func(*world) command { return pawl(nil, "recover store --yes") }},
-	{name: "recover remote", weight: 1, draw: func(w *world) command { return pawl(nil, "recover remote --yes --from file://%s", w.site.storeDir()) }},
+	{name: "recover remote", weight: 1, draw: func(w *world) command {
+		return pawl(nil, "recover remote --yes --from file://%s%s", w.site.storeDir(), w.option(2, "--set retention.ms=-1"))
+	}},
 	{name: "recover skip", weight: 1, draw: func(w *world) command {
 		p := w.partition()
 		return pawl(nil, "recover skip %s %d 0-%d", p.Topic, p.Partition, w.rand.Int64N(p.end+1))
