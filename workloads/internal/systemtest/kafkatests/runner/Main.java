@@ -17,6 +17,8 @@ import java.util.stream.Collectors;
 /** Runs the tests that the arguments select, or all. The exit status is 1 if any result is unexpected. */
 public final class Main {
     private static final Path COMPATIBILITY = Path.of("docs/reference/compatibility.md");
+    /** These classes fail unless their clients get enough CPU time to exceed a quota. */
+    private static final List<String> RUN_ALONE = List.of("ClientIdQuotaTest", "UserClientIdQuotaTest", "UserQuotaTest");
 
     private final Options options = Options.fromProperties();
     private final Results results = new Results(Files.createDirectories(options.out()));
@@ -75,14 +77,22 @@ public final class Main {
     }
 
     private void run(List<TestMethod> methods) throws Exception {
+        var progress = new Progress(results, expectations, methods.size());
+        Map<Boolean, List<TestMethod>> runsAlone = methods.stream()
+            .collect(Collectors.partitioningBy(method -> RUN_ALONE.stream().anyMatch(method::matches)));
+        run(runsAlone.get(false), 1, options.workers(), progress);
+        run(runsAlone.get(true), options.workers() + 1, 1, progress);
+    }
+
+    /** Runs methods on workers that are numbered from firstWorker, and waits for them. */
+    private void run(List<TestMethod> methods, int firstWorker, int workers, Progress progress) throws Exception {
         Queue<List<TestMethod>> largestFirst = methods.stream()
             .collect(Collectors.groupingBy(TestMethod::className, Collectors.toCollection(ArrayList::new)))
             .values().stream()
             .sorted(Comparator.comparingInt(ofClass -> -ofClass.size()))
             .collect(Collectors.toCollection(ConcurrentLinkedQueue::new));
-        var progress = new Progress(results, expectations, methods.size());
         List<Supervisor> supervisors = new ArrayList<>();
-        for (int number = 1; number <= options.workers(); number++) {
+        for (int number = firstWorker; number < firstWorker + workers; number++) {
             supervisors.add(new Supervisor(options, number, largestFirst, progress));
         }
         ExecutorService threads = Executors.newCachedThreadPool();
