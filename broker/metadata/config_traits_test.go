@@ -25,6 +25,12 @@ func omissions(d *ConfigDef) (found []string) {
 	report(inherits && d.agreement.sharing == 0, "agreement: say whether the nodes share its broker default, or give perNode")
 	report(!inherits && d.agreement.sharing != 0, "Inherits: an agreement needs a broker default")
 	report(!inherits && traits.Copy >= setting.CopyInherited, "Inherits: without a broker default, give setting.CopyOverride")
+	isNew := d.Level >= LevelDelegation
+	for _, source := range d.Inherits {
+		def, ok := findConfig(brokerConfigs, source.Name)
+		report(!ok, "Inherits: add the broker default to config_broker_table.go")
+		report(ok && isNew && def.Level != d.Level, "Level: the broker default needs the same one")
+	}
 	limitsBytes := traits.DeadLetters == setting.LimitsBatchBytes || traits.DeadLetters == setting.LimitsPayloadBytes
 	report(limitsBytes && d.Type != IntConfig, "Type: a limit in bytes is an IntConfig")
 	for _, risk := range traits.Risks {
@@ -44,13 +50,36 @@ func TestEveryTopicSettingIsClassified(t *testing.T) {
 	}
 }
 
+func TestEveryTopicSettingHasItsLevel(t *testing.T) {
+	const released = 49 // the rows of release 0.6.0
+	below := slices.DeleteFunc(slices.Clone(topicConfigs), func(d *ConfigDef) bool { return d.Level >= LevelDelegation })
+	if len(below) != released {
+		t.Errorf("%d rows of config_topic.go have a released Level, want %d: give a new row the unreleased level", len(below), released)
+	}
+}
+
+func TestEveryTopicSettingThatLimitsBatchesIsTyped(t *testing.T) {
+	limits := []setting.DeadLetters{setting.LimitsBatchBytes, setting.LimitsPayloadBytes, setting.LimitsContent}
+	for _, d := range topicConfigs {
+		if !slices.Contains(limits, d.Traits.DeadLetters) {
+			continue
+		}
+		hasEffect := func(value string) bool {
+			return d.Validate(value) == nil && TypedTopicConfig([]Config{{Name: d.Name, Value: value}}, BrokerConfig{}) != TypedTopicConfig(nil, BrokerConfig{})
+		}
+		if !slices.ContainsFunc([]string{"1000", "true", "false"}, hasEffect) {
+			t.Errorf("%s has no effect: fill its field in TypedTopicConfig", d.Name)
+		}
+	}
+}
+
 func TestEachOmissionIsNamed(t *testing.T) {
 	var got []string
 	for _, text := range omissions(&ConfigDef{Name: "pawl.new", Inherits: inheritsFrom("pawl.new")}) {
 		field, _, _ := strings.Cut(text, ":")
 		got = append(got, field)
 	}
-	if want := []string{"Traits.Copy", "Traits.DeadLetters", "Traits.Risks", "agreement"}; !slices.Equal(got, want) {
+	if want := []string{"Traits.Copy", "Traits.DeadLetters", "Traits.Risks", "agreement", "Inherits"}; !slices.Equal(got, want) {
 		t.Errorf("a new row lacks %q, want %q", got, want)
 	}
 }
