@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // short is a run with one fault.
@@ -68,6 +69,9 @@ func wantFile(t *testing.T, path string, patterns ...string) {
 	wantText(t, text, patterns...)
 }
 
+// slowBuildSlots limits the clusters that run at once under the race detector, where even an idle node needs about 5 % of a core.
+var slowBuildSlots = make(chan struct{}, 2*runtime.NumCPU())
+
 // concurrently runs subtests regardless of -parallel, since they mostly wait. Each directory has the file "records".
 func concurrently(t *testing.T, tests map[string]func(t *testing.T, dir string)) {
 	t.Parallel()
@@ -75,6 +79,10 @@ func concurrently(t *testing.T, tests map[string]func(t *testing.T, dir string))
 	for name, test := range tests {
 		running.Go(func() {
 			t.Run(name, func(t *testing.T) {
+				if assert.Slow {
+					slowBuildSlots <- struct{}{}
+					defer func() { <-slowBuildSlots }()
+				}
 				dir := t.TempDir()
 				const records = `{"a":{"b":1}}` + "\n\n" + `{"pawl_record":1,"key":"k","value":"{\"a\":{\"b\":2}}"}`
 				if err := os.WriteFile(dir+"/records", []byte(records), 0o600); err != nil {
