@@ -157,7 +157,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		test-sim test-seeds test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
-	@$(STEPS) upgrade race-hosts test-packaging test-image test-helm avro-oracle test-azure kafka-tests \
+	@$(STEPS) kafka-tests race-hosts upgrade test-packaging test-image test-helm avro-oracle test-azure \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
 		--background vet-platforms apidiff test-mutants test-lab demo
 
