@@ -82,11 +82,13 @@ func (c *Client) do(ctx context.Context, step Step) error {
 	body := string(raw)
 	// The proxy reports the failure of a record with status 200.
 	recordFailed := strings.Contains(body, `"offset":null,"error_code"`)
+	// A node runs one trace at a time, and that of a rude client must end.
+	traceBusy := strings.Contains(body, "another trace of the steps is running")
 	switch {
 	case err != nil:
 		return err
 	case resp.StatusCode >= 300 && slices.ContainsFunc(expectedErrors, func(text string) bool { return strings.Contains(body, text) }):
-	case resp.StatusCode >= 500 || recordFailed && strings.Contains(body, `"error_code":5`), strings.Contains(body, "does not show it yet"):
+	case resp.StatusCode >= 500 || recordFailed && strings.Contains(body, `"error_code":5`), strings.Contains(body, "does not show it yet"), traceBusy:
 		return fmt.Errorf("%w: %s: %.300s", ErrRetriable, resp.Status, body)
 	case resp.StatusCode >= 300 || recordFailed:
 		return fmt.Errorf("%s: %.300s", resp.Status, body)
