@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import kafka.server.SharedServer;
@@ -87,10 +88,18 @@ public final class Cluster {
 
     /** Waits until the leaders of a new offsets topic have loaded it. Some tests send their next request only once. */
     public static void awaitGroupCoordinators() throws InterruptedException {
+        awaitOnBrokers(MetadataView::coordinatesItsGroups, "has not loaded its groups");
+    }
+
+    /** Waits until the leaders of a new transaction log have loaded it. */
+    public static void awaitTransactionCoordinators() throws InterruptedException {
+        awaitOnBrokers(MetadataView::coordinatesItsTransactions, "has not loaded its transactions");
+    }
+
+    private static void awaitOnBrokers(Predicate<MetadataView> condition, String failure) throws InterruptedException {
         for (Cluster cluster : BY_ID.values()) {
             for (Node broker : cluster.runningBrokers()) {
-                TestUtils.waitForCondition(new MetadataView(broker)::coordinatesItsGroups,
-                    "broker " + broker.id + " has not loaded its groups");
+                TestUtils.waitForCondition(() -> condition.test(new MetadataView(broker)), "broker " + broker.id + " " + failure);
             }
         }
     }

@@ -1,13 +1,17 @@
 package adapter;
 
+import java.util.List;
 import java.util.Optional;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.internals.Topic;
 import org.apache.kafka.common.message.DescribeGroupsRequestData;
 import org.apache.kafka.common.message.DescribeGroupsResponseData;
+import org.apache.kafka.common.message.DescribeTransactionsRequestData;
+import org.apache.kafka.common.message.DescribeTransactionsResponseData;
 import org.apache.kafka.common.message.MetadataResponseData;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.requests.DescribeGroupsRequest;
+import org.apache.kafka.common.requests.DescribeTransactionsRequest;
 import org.apache.kafka.common.requests.MetadataRequest;
 import org.apache.kafka.metadata.LeaderAndIsr;
 import org.apache.kafka.metadata.LeaderRecoveryState;
@@ -50,13 +54,27 @@ record MetadataView(Node node) {
 
     /** Whether the broker responds for a group in each partition of the offsets topic that it leads. */
     boolean coordinatesItsGroups() {
-        var request = new DescribeGroupsRequestData();
-        topic(Topic.GROUP_METADATA_TOPIC_NAME).stream().flatMap(t -> t.partitions().stream())
-            .filter(p -> p.leaderId() == node.id)
-            .forEach(p -> request.groups().add(Character.toString(p.partitionIndex()))); // its hash is the index
+        var request = new DescribeGroupsRequestData().setGroups(keysOfLedPartitions(Topic.GROUP_METADATA_TOPIC_NAME));
         var response = (DescribeGroupsResponseData) node.send(new DescribeGroupsRequest.Builder(request));
-        return response.groups().stream().map(group -> Errors.forCode(group.errorCode()))
-            .noneMatch(error -> error == Errors.NOT_COORDINATOR || error == Errors.COORDINATOR_LOAD_IN_PROGRESS);
+        return response.groups().stream().allMatch(group -> isLoaded(group.errorCode()));
+    }
+
+    /** Whether the broker responds for a transactional id in each partition of the transaction log that it leads. */
+    boolean coordinatesItsTransactions() {
+        var request = new DescribeTransactionsRequestData().setTransactionalIds(keysOfLedPartitions(Topic.TRANSACTION_STATE_TOPIC_NAME));
+        var response = (DescribeTransactionsResponseData) node.send(new DescribeTransactionsRequest.Builder(request));
+        return response.transactionStates().stream().allMatch(state -> isLoaded(state.errorCode()));
+    }
+
+    private List<String> keysOfLedPartitions(String topic) {
+        return topic(topic).stream().flatMap(t -> t.partitions().stream())
+            .filter(p -> p.leaderId() == node.id)
+            .map(p -> Character.toString(p.partitionIndex())) // its hash is the index
+            .toList();
+    }
+
+    private static boolean isLoaded(short errorCode) {
+        return errorCode != Errors.NOT_COORDINATOR.code() && errorCode != Errors.COORDINATOR_LOAD_IN_PROGRESS.code();
     }
 
     boolean hasAliveBroker(int id) {

@@ -124,6 +124,8 @@ public final class Patcher {
             .setBody("adapter.Cluster.of($2.clusterId()).awaitMetadata();");
         method("kafka.utils.TestUtils$", "createOffsetsTopicWithAdmin")
             .insertAfter("adapter.Cluster.awaitGroupCoordinators();");
+        method("kafka.utils.TestUtils$", "waitForAllPartitionsMetadata")
+            .insertAfter("if ($2.equals(\"__transaction_state\")) adapter.Cluster.awaitTransactionCoordinators();");
         // A listed failure may leak clients. The runner then replaces the JVM instead of failing the whole class.
         method("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads").setBody("{}");
         CtClass instance = pool.get(TEST_KIT + "ClusterInstance");
