@@ -256,7 +256,8 @@ func (w *world) checkCopies(leader *node) {
 	if v.quorumCommit {
 		want = min(want, max(len(v.Replicas)-len(v.Adding), len(v.Replicas)-len(v.Removing))/2+1)
 	}
-	w.Require(copies >= max(want, v.minISR), "%v commits with %d copies", v.Partition, copies)
+	w.Require(copies >= want, "%v commits with %d copies, but its write quorum is %d", v.Partition, copies, want)
+	w.Require(copies >= v.minISR, "%v commits with %d copies, but min.insync.replicas is %d", v.Partition, copies, v.minISR)
 	w.Require(spansRacks || !needsRacks, "%v commits in one rack", v.Partition)
 }
 
@@ -266,7 +267,8 @@ func (w *world) checkElection(old, p *metadata.Partition) {
 	kept := winner.disk.common(w.committed)
 	w.Reached("unclean election", unclean)
 	w.Require(!unclean || w.allowsUnclean, "unclean election of %v", p)
-	w.Require(kept == len(w.committed) || unclean || w.damaged != nil, "%v has %v, but %v is committed", p, winner.disk, w.committed)
+	mayLoseRecords := unclean || w.damaged != nil
+	w.Require(kept == len(w.committed) || mayLoseRecords, "a clean election loses records: %v has %v, but %v is committed", p, winner.disk, w.committed)
 	for _, n := range w.nodes {
 		permitted := slices.Contains(slices.Concat(old.ISR, old.ELR), n.Self) && n != w.damaged
 		if unclean {
@@ -275,7 +277,9 @@ func (w *world) checkElection(old, p *metadata.Partition) {
 		if permitted && n.disk.common(w.committed) > kept {
 			// PROTOCOL.md states this limit: only a high watermark can outrank records of a later epoch.
 			mayMislead := unclean || winner == w.damaged && winner.hasReported(old)
-			w.Require(mayMislead && w.looksNewer(winner, old), "%v has %v, but node %d has %v of the committed %v", p, winner.disk, n.Self, n.disk, w.committed)
+			const logs = "%v has %v, but node %d has %v of the committed %v"
+			w.Require(mayMislead, "a clean election skips a better candidate: "+logs, p, winner.disk, n.Self, n.disk, w.committed)
+			w.Require(w.looksNewer(winner, old), "the reported logs do not justify the winner: "+logs, p, winner.disk, n.Self, n.disk, w.committed)
 			w.Reached("uncommitted epoch that no high watermark disproves", true)
 		}
 	}
