@@ -82,7 +82,7 @@ func (c *Client) do(ctx context.Context, step Step) error {
 	body := string(raw)
 	// The proxy reports the failure of a record with status 200.
 	recordFailed := strings.Contains(body, `"offset":null,"error_code"`)
-	// A node runs one trace at a time, and that of a rude client must end.
+	// A node runs one trace at a time. The client retries, so a trace that never ends still fails the test.
 	traceBusy := strings.Contains(body, "another trace of the steps is running")
 	switch {
 	case err != nil:
