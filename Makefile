@@ -43,8 +43,8 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-LATEST_RELEASE = de859df5
-RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84 909f3f4d $(LATEST_RELEASE)
+LATEST_RELEASE = 1ac2d32e
+RELEASES ?= 11fe048 f139664 a4a9106 5a5e9b84 909f3f4d de859df5 $(LATEST_RELEASE)
 
 # Build tags of the tests that `go test ./...` leaves out.
 TAGS = availability,azure,interop,kerberos,monitoring,outages,s3,scale,soak,upgrade
