@@ -14,25 +14,25 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 )
 
-// topicNames rejects the whole command if one of several names is invalid, or more likely a part of a flag.
+// topicNames rejects the whole command if one of several names is invalid, or is more likely a part of a flag whose
+// absence would cost records. Any valid name may follow "--".
 func (a *App) topicNames(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 {
 		return Positional("NAME")(cmd, args)
 	}
 	for i, name := range args {
-		list, value := a.listFlagBefore(cmd, name)
-		key, number, _ := strings.Cut(value, "=")
-		switch {
-		case list == "config" && units.IsSplit(key, number, name):
-			return Usage("unexpected argument %q after --config %s: write a unit without a space, as in 7d or 10GiB; "+
-				"if it is a topic, name it before the flag", name, value)
+		setting := a.configBefore(cmd, name)
+		key, value, _ := strings.Cut(setting, "=")
+		switch dash := cmd.ArgsLenAtDash(); {
 		case strings.Contains(name, "="):
 			key, _, _ := strings.Cut(name, "=") // the value may be a password
 			return Usage("unexpected argument \"%s=...\": each key=value needs a flag of its own", key)
-		case list != "" && i > 0:
-			return Usage("unexpected argument %q after the value of --%s: if it is a topic, name it beside the others", name, list)
+		case dash >= 0 && i >= dash:
+		case units.IsSplit(key, value, name), i > 0 && isTinyRetention(key, value):
+			return Usage("unexpected argument %q after --config %s: write a unit without a space, as in 7d or 10GiB; "+
+				"if it is a topic, name it before the flag", name, setting)
 		case i > 0 && isFlagWord(cmd, name):
-			return Usage("unexpected argument %q: if it is a topic, name it first", name)
+			return Usage("unexpected argument %q: if it is a topic, name it first, or after --", name)
 		}
 		isDeletedTopic := cmd.Name() != "create" && len(name) == len(metadata.TrashName(metadata.OriginalName(name), metadata.TopicID{}))
 		if err := metadata.ValidateTopicName(name); err != nil && !isDeletedTopic {
@@ -42,27 +42,32 @@ func (a *App) topicNames(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// listFlagBefore returns the repeatable flag, and its value, that directly precedes an argument on the command line.
-func (a *App) listFlagBefore(cmd *cobra.Command, arg string) (flag, value string) {
+// configBefore returns the value of --config that directly precedes an argument on the command line, or "".
+func (a *App) configBefore(cmd *cobra.Command, arg string) string {
 	i := slices.Index(a.args, arg)
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if list, ok := f.Value.(pflag.SliceValue); ok && i > 0 {
-			for _, v := range list.GetSlice() {
-				if v != "" && strings.HasSuffix(a.args[i-1], v) {
-					flag, value = f.Name, v
-				}
+	if f := cmd.Flag("config"); f != nil && i > 0 {
+		for _, setting := range f.Value.(pflag.SliceValue).GetSlice() {
+			if setting != "" && strings.HasSuffix(a.args[i-1], setting) {
+				return setting
 			}
 		}
-	})
-	return flag, value
+	}
+	return ""
 }
 
-// isFlagWord reports whether an argument reads as a flag without its dashes, or as the value of one. Names such as
-// "profile" are plausible topics too, so a flag that takes a value counts only where the mistake would delete records.
+// isTinyRetention reports whether a setting keeps so little that any word after it is probably its unit.
+func isTinyRetention(key, value string) bool {
+	n, err := strconv.Atoi(value)
+	return strings.Contains(key, "retention.") && err == nil && n > 0 && n < 1000
+}
+
+// isFlagWord reports whether an argument reads as a flag without its dashes, or as the value of one. Words such as
+// "profile" are plausible topics too, so they count only where the mistake would delete records.
 func isFlagWord(cmd *cobra.Command, arg string) bool {
-	if f := cmd.Flag(arg); f != nil {
-		return f.Value.Type() == "bool" || cmd.Name() == "delete"
+	if _, err := strconv.ParseInt(arg, 10, 32); err == nil {
+		return true
 	}
-	_, err := strconv.ParseInt(arg, 10, 32)
-	return err == nil || arg == "true" || arg == "false"
+	f := cmd.Flag(arg)
+	takesValue := f != nil && f.Value.Type() != "bool"
+	return cmd.Name() == "delete" && (takesValue || slices.Contains([]string{"dry-run", "help", "false"}, arg))
 }

@@ -63,11 +63,10 @@ func TestSlipAmongSeveralNamesChangesNothing(t *testing.T) {
 		"create t --config retention.ms=7 days":                    "without a space",
 		"create t --config=retention.ms=12 h":                      "without a space",
 		"create --config retention.bytes=10 GiB t":                 "without a space",
-		"create t --config retention.ms=7 Tage":                    "after the value of --config",
-		"create t --config cleanup.policy=compact delete":          "after the value of --config",
+		"create t --config retention.ms=7 Tage":                    "without a space",
 		"create t --config cleanup.policy=compact retention.ms=-1": "a flag of its own",
 		"create t retention.ms=-1":                                 "a flag of its own",
-		"create t --if-not-exists true":                            "name it first",
+		"delete kept --force false":                                  "name it first",
 		"create t a/b":                                             "characters other than",
 		"delete kept dry-run":                                      "name it first",
 		"delete kept profile test":                                 "name it first",
@@ -83,5 +82,19 @@ func TestSlipAmongSeveralNamesChangesNothing(t *testing.T) {
 	}
 	for _, line := range []string{"a b days --config retention.ms=1000", "--config retention.ms=1000 users profile", "--config retention.ms=7d d e"} {
 		p.ok("", strings.Fields("topic create "+line)...)
+	}
+}
+
+func TestListsOfPlausibleNamesAreAccepted(t *testing.T) {
+	p := cluster(t)
+	for _, line := range []string{
+		"create orders json profile",
+		"create a -X client.id=x b",
+		"create c --config retention.ms=86400000 events",
+		"describe orders json a b c events",
+		"delete a json",
+		"delete -- orders profile",
+	} {
+		p.ok("", strings.Fields("topic "+line)...)
 	}
 }
