@@ -42,26 +42,28 @@ func (c *Config) lacksClusterID() bool {
 
 // WaitsForControllers reports whether Discover needs a response from a controller. That is so for a node
 // without a cluster id that has bootstrap servers, or whose only voter is another node. With several voters,
-// the id is derived from their list instead.
+// the id is derived from their list instead, unless there is a ProposedClusterID.
 func (c *Config) WaitsForControllers() bool {
 	voters := c.Cluster.Controllers
 	joinsSingleVoter := len(voters) == 1 && voters[0].ID != c.Node.ID
-	return c.needsDiscovery() || (joinsSingleVoter && c.lacksClusterID())
+	return c.needsDiscovery() || c.hasTwoPossibleIDs() || (joinsSingleVoter && c.lacksClusterID())
 }
 
-// Discover learns the ClusterID of a new node that has bootstrap servers or joins a single
-// voter. It waits until a controller responds or ctx ends. For any other new node it decides on ProposedClusterID.
+// Discover learns the ClusterID of a new node that WaitsForControllers, and waits until they respond or ctx ends.
+// Any other new node gets ProposedClusterID.
 func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
-	hasProposal := c.ProposedClusterID != "" && c.lacksClusterID()
-	if !c.WaitsForControllers() && !hasProposal {
+	if c.hasTwoPossibleIDs() && !c.needsDiscovery() {
+		return c.chooseClusterID(ctx, log)
+	}
+	if !c.WaitsForControllers() {
+		if c.lacksClusterID() {
+			c.ClusterID = c.ProposedClusterID
+		}
 		return nil
 	}
 	securityCfg, err := c.loadSecurity(nil, nil, log) // outbound connections need no SCRAM store
 	if err != nil {
 		return err
-	}
-	if !c.WaitsForControllers() {
-		return c.adoptProposedID(ctx, securityCfg.Peer, log)
 	}
 	for hellos := range probeRounds(ctx, c.Cluster.controllerAddrs(), securityCfg.Peer, log) {
 		first := hellos[0]
@@ -77,20 +79,6 @@ func (c *Config) Discover(ctx context.Context, log *slog.Logger) error {
 		c.ClusterID = first.ClusterID
 		return nil
 	}
-	return ctx.Err()
-}
-
-// adoptProposedID gives a new node ProposedClusterID, unless a voter already runs with the id that is derived from
-// their list. It probes only once, since in a new cluster no voter responds.
-func (c *Config) adoptProposedID(ctx context.Context, peer *security.Peer, log *slog.Logger) error {
-	if derived := c.Cluster.defaultClusterID(); derived != "" {
-		hellos, _ := probeAll(ctx, c.Cluster.controllerAddrs(), peer)
-		if slices.ContainsFunc(hellos, func(h *wire.PeerHello) bool { return h.ClusterID == derived }) {
-			log.Warn("ignoring CLUSTER_ID, because the running voters have another id", slog.String("cluster", derived))
-			return nil
-		}
-	}
-	c.ClusterID = c.ProposedClusterID
 	return ctx.Err()
 }
 
@@ -209,7 +197,10 @@ func sendHello(conn io.ReadWriter, req *wire.PeerHello) (*wire.PeerHello, error)
 	if hello.Node == wire.NoPeer && hello.Refused != "" {
 		return nil, fmt.Errorf("%w: %q", transport.ErrHandshake, hello.Refused)
 	}
-	if hello.Node < 0 || hello.ClusterID == "" || strings.ContainsAny(hello.ClusterID, "\r\n") {
+	if hello.Node >= 0 && hello.ClusterID == "" {
+		return nil, errNoClusterID
+	}
+	if hello.Node < 0 || strings.ContainsAny(hello.ClusterID, "\r\n") {
 		return nil, fmt.Errorf("%w: invalid node or cluster id", wire.ErrMalformed)
 	}
 	return hello, nil

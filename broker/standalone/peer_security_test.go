@@ -1,6 +1,7 @@
 package standalone
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -46,6 +47,28 @@ func TestOnlyNodesArePeers(t *testing.T) {
 				"sasl.oauthbearer.token.endpoint.url": "file:" + securitytest.File(t, []byte(issuer.Token(user, nil))), "sasl.oauthbearer.expected.audience": "kafka"}
 		},
 	} {
+		t.Run(name+" before the cluster has an id", func(t *testing.T) {
+			voters := places(t, 2)
+			cfg := secureConfig(t, as("node"))
+			cfg.Node.ID, cfg.Cluster.Controllers, cfg.ProposedClusterID = voters[0].ID, voters, "my-cluster"
+			done := make(chan error)
+			go func() { done <- cfg.Discover(t.Context(), slog.Default()) }()
+			t.Cleanup(func() { <-done })
+			learnsState := func(user string) bool {
+				other := secureConfig(t, as(user))
+				other.Cluster.Controllers = voters
+				node, err := other.loadSecurity(nil, nil, slog.Default())
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, err = probe(t.Context(), joinAddress(voters[0].Host, voters[0].Port), node.Peer)
+				return errors.Is(err, errNoClusterID)
+			}
+			waitUntil(t, "a response to another node", func() bool { return learnsState("node") })
+			if learnsState("alice") {
+				t.Error("a client was accepted as a peer")
+			}
+		})
 		t.Run(name, func(t *testing.T) {
 			// A dedicated controller without a client listener, and a broker that discovers it.
 			cfg := secureConfig(t, as("node"))

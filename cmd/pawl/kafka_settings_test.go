@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -20,20 +21,34 @@ func TestAnyTextIsAClusterID(t *testing.T) {
 	e.awaitOneCluster()
 }
 
-// Earlier releases ignored a CLUSTER_ID that is no UUID, and derived the id from the voters.
-func TestReplacedNodeJoinsAClusterThatIgnoredItsClusterID(t *testing.T) {
-	e := loadExample(t, threeVoters)
-	for _, n := range e.nodes {
-		n.lines = append(n.lines, "CLUSTER_ID=")
+// Releases before 0.7.0 ignored a CLUSTER_ID that is no UUID, and derived the id from the voters.
+func TestEmptyNodeThatStartsFirstJoinsItsCluster(t *testing.T) {
+	for name, original := range map[string]string{"derived id": "", "proposed id": "my-cluster"} {
+		t.Run(name, func(t *testing.T) {
+			e := loadExample(t, threeVoters)
+			for _, n := range e.nodes {
+				n.lines = append(n.lines, "CLUSTER_ID="+original)
+			}
+			e.startAll()
+			for _, n := range e.nodes {
+				e.check(n.cmd.Process.Kill())
+				n.cmd.Wait()
+			}
+			replaced := e.nodes[2]
+			replaced.dir, replaced.lines = t.TempDir(), append(replaced.lines, "CLUSTER_ID=my-cluster")
+			e.start(replaced)
+			e.await(func() error {
+				if !strings.Contains(replaced.out.text(), "refused") {
+					return errors.New("the empty node has not yet found a voter down")
+				}
+				return nil
+			})
+			e.start(e.nodes[0])
+			e.start(e.nodes[1])
+			e.awaitReady(replaced)
+			e.awaitOneCluster()
+		})
 	}
-	e.startAll()
-	replaced := e.nodes[2]
-	e.check(replaced.cmd.Process.Kill())
-	replaced.cmd.Wait()
-	replaced.dir, replaced.lines = t.TempDir(), append(replaced.lines, "CLUSTER_ID=my-cluster")
-	e.start(replaced)
-	e.awaitReady(replaced)
-	e.awaitOneCluster()
 }
 
 func TestOnlyStaticSettingsUseConfigProviders(t *testing.T) {
