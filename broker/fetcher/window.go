@@ -2,7 +2,8 @@ package fetcher
 
 // All partitions of a leader share one connection, so a new record waits behind those in flight. The window is therefore
 // only as large as the link needs: what it delivers in two round trips and queueDelay. Like TCP's BBR, the follower
-// estimates the rate from deliveries, and the round trip from the fastest of them.
+// estimates the rate from deliveries, and the round trip from the fastest of them. The queue of other traffic counts as
+// part of the round trip: a smaller window would not shorten it, but only yield the link to that traffic.
 
 import (
 	"time"
@@ -30,6 +31,8 @@ type window struct {
 
 	roundTrip  time.Duration // of the link without a queue
 	validUntil clock.Instant // of roundTrip
+	measuredAt clock.Instant // when roundTrip was last set or confirmed
+	peakBytes  int64         // the largest window since measuredAt
 	// draining means that roundTrip has expired while records queue. Nothing is granted until they have arrived.
 	draining bool
 }
@@ -52,9 +55,9 @@ func (w *window) observe(d delivery, now clock.Instant) {
 	mayHaveQueued := d.bytes > w.minBytes/2
 	switch expired := now >= w.validUntil; {
 	case (d.took - w.roundTrip).Abs() <= w.roundTrip/4+time.Millisecond:
-		w.roundTrip, w.validUntil, w.draining = min(w.roundTrip, d.took), now.Add(confirmedLifetime), false
+		w.setRoundTrip(min(w.roundTrip, d.took), now, confirmedLifetime)
 	case d.took < w.roundTrip || expired && !mayHaveQueued:
-		w.roundTrip, w.validUntil, w.draining = d.took, now.Add(unconfirmedLifetime), false
+		w.setRoundTrip(d.took, now, unconfirmedLifetime)
 	case expired:
 		assert.Reached("fetcher: stream drained to measure the round trip")
 		w.draining = true
@@ -67,10 +70,20 @@ func (w *window) observe(d delivery, now clock.Instant) {
 	needed := deliveredIn(target) + min(d.batchBytes, deliveredIn(8*w.roundTrip))
 	if needed >= w.bytes {
 		w.bytes = min(needed, w.maxBytes)
+		w.peakBytes = max(w.peakBytes, w.bytes)
 	} else if mayHaveQueued && d.took > target {
 		assert.Reached("fetcher: window shrinks")
 		// A delivery that has used little of the window may be late for another reason, so shrink only by its lateness.
 		scaled := d.windowBytes * target.Microseconds() / d.took.Microseconds()
 		w.bytes = max(needed, min(w.bytes, scaled), w.minBytes)
+		if w.bytes <= max(w.peakBytes/2, w.minBytes) {
+			// Only a new measurement shows whether the queue is this stream's own. It idles the link, so it must be rare.
+			w.validUntil = min(w.validUntil, w.measuredAt.Add(8*target))
+		}
 	}
+}
+
+func (w *window) setRoundTrip(roundTrip time.Duration, now clock.Instant, lifetime time.Duration) {
+	w.roundTrip, w.measuredAt, w.validUntil = roundTrip, now, now.Add(lifetime)
+	w.peakBytes, w.draining = w.bytes, false
 }

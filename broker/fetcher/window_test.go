@@ -29,3 +29,25 @@ func TestLateDeliveryWithoutAQueueKeepsTheWindow(t *testing.T) {
 		t.Errorf("the window has shrunk to %d bytes", w.bytes)
 	}
 }
+
+func TestOwnQueueIsMeasuredOnce(t *testing.T) {
+	const roundTrip, bytesPerMilli = 2 * time.Millisecond, 12_500
+	w, drains := newWindow(DefaultConfig()), 0
+	w.observe(delivery{took: roundTrip}, 0)
+	w.observe(delivery{took: roundTrip}, 0)
+	for now := clock.Instant(0); now < clock.Instant(confirmedLifetime); {
+		d := delivery{took: roundTrip + time.Duration(w.bytes/bytesPerMilli)*time.Millisecond, bytes: w.bytes, windowBytes: w.bytes}
+		if w.draining {
+			d = delivery{took: roundTrip}
+			drains++
+		}
+		now = now.Add(d.took)
+		w.observe(d, now)
+	}
+	if drains != 1 {
+		t.Errorf("the stream was drained %d times, want once", drains)
+	}
+	if w.bytes > 30*bytesPerMilli {
+		t.Errorf("the window has %d bytes, more than the link delivers in 30 ms", w.bytes)
+	}
+}

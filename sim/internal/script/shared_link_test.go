@@ -155,6 +155,17 @@ func TestWindowFollowsALongerRoundTrip(t *testing.T) {
 	})
 }
 
+// To the follower, the queue of another flow is a delay that no window shortens.
+func TestWindowDoesNotYieldToTheQueueOfAnotherFlow(t *testing.T) {
+	onSharedLink(t, 0, 1, func(l *sharedLink) {
+		l.load(64, 100_000)
+		l.RunFor(2 * time.Second)
+		l.setRoundTrip(100 * time.Millisecond)
+		l.RunFor(1500 * time.Millisecond)
+		l.requireShared(t, 2*time.Second, 500*time.Millisecond, 80)
+	})
+}
+
 func TestWindowFollowsAWiderLink(t *testing.T) {
 	onSharedLink(t, 70*time.Millisecond, 1, func(l *sharedLink) {
 		l.load(16, largeBatchBytes)
