@@ -152,7 +152,7 @@ func New(cfg Config, env Env) *Node {
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		partitionTable: partition.New(cfg.Partition, env.Rand), exitedUntil: map[metadata.NodeID]clock.Instant{},
-		listing: fencedListing{librdkafka: map[uint64]bool{}},
+		listing: fencedListing{librdkafka: map[uint64]clientRole{}},
 	}
 	n.initComponents()
 	n.openDirs()
@@ -173,13 +173,13 @@ func (n *Node) Step(ev Event) {
 	switch ev := ev.(type) {
 	case Request:
 		n.meters.requests.Received(ev.Caller, &ev.Request, now)
+		n.listing.observeRequest(&ev)
 		if _, onlyPartitions = ev.Body.(*kmsg.ProduceRequest); onlyPartitions {
 			n.produce = ev
 			n.handleRequest(&n.produce)
 			n.produce = Request{}
 		} else {
 			n.meters.peers.Received(ev.Caller, &ev.Request, now)
-			n.listing.observeRequest(&ev)
 			n.handleRequest(new(ev))
 		}
 	case JobDone:

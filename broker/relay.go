@@ -51,7 +51,7 @@ func (r *relay) observe(reply PeerReply, now clock.Instant) {
 // tagsOf returns the top-level tagged fields of a request that may be relayed, and nil for any other.
 func tagsOf(req kmsg.Request) *kmsg.Tags {
 	switch link := wire.LinkOf(req); {
-	case link == wire.LinkControl, link == wire.LinkFetch:
+	case link == wire.LinkControl, link == wire.LinkFetch, wire.OneWay(req):
 		return nil
 	case link == wire.LinkForward && req.Key() != kmsg.ListOffsets.Int16(): // the others are for the controller
 		return nil

@@ -61,10 +61,10 @@ const EagerLinkCount = 3
 
 // LinkCount is the number of all links. Those numbered EagerLinkCount or higher connect on first use. Its value
 // grows with each class of traffic.
-const LinkCount = 8
+const LinkCount = 9
 
 func (l Link) String() string {
-	return [...]string{"control", "fetch", "forward", "transaction", "marker", "share-state", "dead-letter", "schema"}[l]
+	return [...]string{"control", "fetch", "forward", "transaction", "marker", "share-state", "dead-letter", "schema", "health"}[l]
 }
 
 // LinkOf returns the link that carries a request to another node.

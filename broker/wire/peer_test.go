@@ -62,7 +62,7 @@ func TestWhatNodesSayToEachOtherIsReadAsItWasMeant(t *testing.T) {
 			t.Errorf("%T: got %+v", sent, got)
 		}
 		_, named := senderOf(sent)
-		if anonymous := LinkOf(sent) >= EagerLinkCount || slices.Contains([]kmsg.Key{kmsg.CreateTopics, kmsg.DescribeLogDirs, kmsg.ListOffsets}, kmsg.Key(sent.Key())); anonymous == named {
+		if anonymous := LinkOf(sent) >= EagerLinkCount && !OneWay(sent) || slices.Contains([]kmsg.Key{kmsg.CreateTopics, kmsg.DescribeLogDirs, kmsg.ListOffsets}, kmsg.Key(sent.Key())); anonymous == named {
 			t.Errorf("%T says who sent it: %t", sent, named)
 		}
 		// A client that says it is a node is a client.
@@ -142,6 +142,8 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 			want = LinkShareState
 		case *kmsg.DescribeClusterRequest:
 			want = LinkSchema
+		case *HealthReport:
+			want = Link(api.HealthLink)
 		}
 		if got := LinkOf(sent); got != want {
 			t.Errorf("%T goes over link %v, want %v", sent, got, want)

@@ -30,7 +30,7 @@ var lastingFaults = []lastingFault{
 	{"is killed", false, func(e *env, m *cluster.Machine, others []node) {
 		e.kill(m.NodeID())
 		e.settle()
-		e.requireEqual("the brokers that librdkafka gets", e.listedBrokers(others[0], "librdkafka"), e.NodeIDs())
+		e.requireEqual("the brokers that librdkafka gets", e.listedBrokers(others[0], handshake("librdkafka", 3), topicLookup(true)), e.NodeIDs())
 	}},
 	{"is paused", true, func(e *env, m *cluster.Machine, _ []node) { m.Pause(e.Kernel.Now().Add(time.Hour)) }},
 	{"is unplugged", true, func(e *env, m *cluster.Machine, _ []node) {
@@ -96,11 +96,22 @@ func (f lastingFault) play(e *env) {
 	e.Machine(victim).Heal()
 }
 
-// listedBrokers returns the brokers in a node's Metadata response to a client library.
-func (e *env) listedBrokers(to node, software string) (listed []node) {
+func handshake(software string, version int16) kmsg.Request {
+	return &kmsg.ApiVersionsRequest{Version: version, ClientSoftwareName: software, ClientSoftwareVersion: "1"}
+}
+
+func topicLookup(mayCreate bool) kmsg.Request {
+	return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}, AllowAutoTopicCreation: mayCreate}
+}
+
+// listedBrokers sends requests on a new connection. It returns the brokers in the response to the last, a Metadata request.
+func (e *env) listedBrokers(to node, requests ...kmsg.Request) (listed []node) {
 	conns := e.connect()
-	e.requireErrors(e.send(conns, to, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})())
-	for _, b := range e.send(conns, to, kmsg.NewPtrMetadataRequest())().(*kmsg.MetadataResponse).Brokers {
+	var resp kmsg.Response
+	for _, req := range requests {
+		resp = e.send(conns, to, req)()
+	}
+	for _, b := range resp.(*kmsg.MetadataResponse).Brokers {
 		listed = append(listed, node(b.NodeID))
 	}
 	return listed

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -47,7 +49,6 @@ func TestLeaderKeepsAcksOneRecordsWhileNoWriteWaits(t *testing.T) {
 			mustPlay(t, func(e *env) {
 				e.bootWithCommit(4, mode)
 				e.create(topic, 1, 2, 3, 4)
-				e.requireEqual("the controller", e.ControllerID(), 1) // large health reports would delay the leader's heartbeats
 				heal := e.dropLargePackets(2, 3, 4)
 				for range seconds {
 					e.produce(1, message{valueBytes: largeValueBytes})
@@ -59,6 +60,28 @@ func TestLeaderKeepsAcksOneRecordsWhileNoWriteWaits(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLargeHealthReportsDelayNoHeartbeat(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.Scenario = swarm.NotifierOutage // runs the monitors
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 3)
+		var partitions []history.Partition
+		for i := range 30 { // the leader reports the traffic of each
+			busy := history.Partition{Topic: fmt.Sprintf("%0200d", i)}
+			e.create(busy.Topic, 1, 2)
+			partitions = append(partitions, busy)
+		}
+		e.dropLargePackets(2, 1)
+		for _, p := range partitions {
+			batch := record.NewBuilder().Append(e.Clocks.Now(), nil, nil).Build(record.Options{})
+			e.request(2, kafka.ProduceRequest(p, batch, waitLimit))
+		}
+		e.never(12*time.Second, "the leader is fenced", func() bool { return e.partition().Leader != 2 })
+		e.block(2, 1)
+		e.await("a leader without heartbeats is replaced", func() bool { return e.partition().Leader == 3 })
+	})
 }
 
 func TestLateWriteDoesNotCostOldRecords(t *testing.T) {
@@ -214,16 +237,29 @@ func TestRecoveryWaitsOverlap(t *testing.T) {
 	})
 }
 
-func TestFencedBrokerStaysListedForLibrdkafka(t *testing.T) {
+func TestFencedBrokerStaysListedOnlyForProducersOfLibrdkafka(t *testing.T) {
+	librdkafka, listAll := handshake("confluent-kafka-python", 3), kmsg.NewPtrMetadataRequest()
+	findCoordinator := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{"id"}}
 	mustPlay(t, func(e *env) {
 		e.boot(3, 1)
+		e.create(topic, 1, 1, 2)
 		e.stop(3)
 		e.settle()
-		e.requireEqual("the brokers that Java gets", e.listedBrokers(2, "apache-kafka-java"), []node{1, 2})
+		check := func(client string, want int, requests ...kmsg.Request) {
+			if got := e.listedBrokers(2, requests...); len(got) != want {
+				t.Errorf("%s gets the brokers %v, want %d", client, got, want)
+			}
+		}
+		check("Java", 2, handshake("apache-kafka-java", 4), topicLookup(true))
+		check("an admin client", 2, librdkafka, listAll)
+		check("an admin client that describes a topic", 2, librdkafka, listAll, topicLookup(false))
 		e.RunFor(20 * time.Second)
-		e.requireEqual("the brokers that librdkafka gets", e.listedBrokers(2, "confluent-kafka-python"), []node{1, 2, 3})
+		check("a producer", 3, librdkafka, listAll, topicLookup(true))
+		check("a producer with another software name", 3, handshake("karafka", 3), topicLookup(true))
+		check("a producer that creates no topics", 3, librdkafka, topicLookup(false))
+		check("a transactional producer that lists topics", 3, librdkafka, findCoordinator, listAll)
 		e.RunFor(11 * time.Second)
-		e.requireEqual("the brokers that librdkafka gets later", e.listedBrokers(2, "librdkafka"), []node{1, 2})
+		check("a later producer", 2, librdkafka, topicLookup(true))
 	})
 }
 

@@ -304,7 +304,7 @@ func (m *Monitor) messages(v *view, commits map[metadata.NodeID][]groupCommits) 
 	if !v.reportsEnabled() {
 		return nil
 	}
-	// A request above the peer's limit would close the link that carries the heartbeats.
+	// A request above the peer's limit would close the link.
 	maxBytes := min(maxReportBytes, int(m.cfg.Broker.Int("socket.request.max.bytes"))/2)
 	for _, p := range m.peers.list {
 		req := &wire.HealthReport{Node: v.Node, SentAt: int64(v.now)}

@@ -77,6 +77,8 @@ const (
 	ShareStateLink
 	DeadLetterLink
 	SchemaLink
+	// HealthLink is separate because a report can take many packets, and a heartbeat must not wait for them.
+	HealthLink
 )
 
 // Route names the component that handles a request.

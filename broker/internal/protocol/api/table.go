@@ -173,7 +173,7 @@ var table = []*API{
 	{Key: QuorumMessages, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: Progress, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: LeaderCheck, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
-	{Key: HealthReport, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
+	{Key: HealthReport, Route: Node, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: HealthLink, OneWay: true}},
 	{Key: Repair, Route: Partition, AnyPhase: true, ACL: onCluster(clusterAction), Peer: &Peer{Link: ControlLink, OneWay: true}},
 	{Key: AlterRemoteLog, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
 }
