@@ -158,7 +158,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests race-hosts upgrade test-packaging test-image test-helm avro-oracle test-azure \
-		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) \
+		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
 		--background vet-platforms apidiff test-mutants test-lab demo
 
 test-short: LONG_TESTS =
@@ -401,17 +401,19 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
-.PHONY: outages bench-distance test-outages
-outages: $(if $(PAWL),,bin/pawl) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, OUTAGES="-faults silent")
-	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$((6 * $$(nproc))) \
-		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(KAFKA),-kafka) $(OUTAGES)
+.PHONY: outages bench-distance test-outages compare-clients
+outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
+	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$(($(if $(BASELINE),2,6) * $$(nproc))) \
+		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka) $(OUTAGES)
 
-bench-distance: $(if $(BASELINE),bin/pawl-$(BASELINE)) ## replication with 2, 20 and 70 ms between nodes and over a narrow link, on the hosts of make outages (KAFKA=1, BASELINE=commit)
-	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Distance|SharedLink' -parallel 1 \
-		$(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(OUTAGES)"
+bench-distance: ## replication with 2, 20 and 70 ms between nodes and over a narrow link, on the hosts of make outages (KAFKA=1, BASELINE=commit)
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Distance|SharedLink' -parallel 1 $(OUTAGES)"
+
+compare-clients: ## fail if real clients fare worse than with the latest release, in the outages or on a shared link (BASELINE=commit)
+	@$(MAKE) --no-print-directory outages BASELINE=$(or $(BASELINE),$(LATEST_RELEASE)) OUTAGES="-run 'SharedLink|AcksOne|Outage' -load 9s $(OUTAGES)"
 
 test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times
-	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|PowerCuts/ext4,isr' -cuts 2 \
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 \
 		-faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume"
 
 OUTAGE_CLIENTS = workloads/internal/systemtest/outages/testdata

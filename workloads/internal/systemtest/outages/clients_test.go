@@ -19,13 +19,16 @@ import (
 const (
 	// pace is the time between two records in a partition, and between two polls.
 	pace = time.Second
+	// adminTimeout limits the calls of an admin client.
+	adminTimeout = 5 * time.Second
 	// valueBytes exceeds the MTU.
 	valueBytes = 2000
 )
 
 // clientCommands has a program for each library, which runs a producer, a group consumer and a transactional relay.
 // Its arguments are BOOTSTRAP CONSUMER_GROUP RELAY_GROUP TRANSACTIONAL_ID [KEY=VALUE...]. The producer writes the topic
-// LIBRARY, and the relay copies inputTopic to LIBRARY-copy.
+// LIBRARY, and the relay copies inputTopic to LIBRARY-copy. Like an operator's script, the program also keeps starting
+// admin clients, each of which describes the cluster and inputTopic, lists the groups, and describes the consumer's.
 var clientCommands = map[string][]string{
 	"java":       {"java", "-XX:+UseSerialGC", "-cp", binDir + "/outages/classes:" + kafkaJars, "Clients"},
 	"librdkafka": {binDir + "/outages/venv/bin/python", "testdata/clients.py"},
@@ -69,7 +72,7 @@ func addAdvisedSettings() error {
 	return nil
 }
 
-// startClient starts the program of a library, and returns the streams that show the progress of its three parts.
+// startClient starts the program of a library, and returns the streams that show the progress of its four parts.
 func (b *testbed) startClient(library string, firstLeader, coordinator host) []stream {
 	b.createTopic(library, firstLeader)
 	b.createTopic(library+"-copy", firstLeader)
@@ -92,5 +95,5 @@ func (b *testbed) startClient(library string, firstLeader, coordinator host) []s
 			b.events.add(s, e.partition, e.key)
 		}
 	}()
-	return []stream{{library, acked}, {library, committed}, {library, relayed}}
+	return []stream{{library, acked}, {library, committed}, {library, relayed}, {library, inspected}}
 }

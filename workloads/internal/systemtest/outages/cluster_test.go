@@ -187,6 +187,25 @@ func (b *testbed) createTopic(name string, firstLeader host) {
 	})
 }
 
+// createIdleGroups creates topics, and groups without members that have offsets in all of them. As in most real
+// clusters, the nodes' health reports then take several packets.
+func (b *testbed) createIdleGroups() {
+	const topics, groups = 10, 6
+	var offsets kadm.Offsets
+	for i := range topics {
+		name := fmt.Sprint("idle-topic-", i)
+		b.createTopic(name, b.victim)
+		for p := range int32(partitions) {
+			offsets.AddOffset(name, p, 0, -1)
+		}
+	}
+	for i := range groups {
+		b.await(func(ctx context.Context) error {
+			return kadm.NewClient(b.client).CommitAllOffsets(ctx, fmt.Sprint("idle-group-", i), offsets)
+		})
+	}
+}
+
 // restoreLeaders waits until every partition is in sync and has its preferred leader. A busy machine can cause
 // elections before the fault.
 func (b *testbed) restoreLeaders() {

@@ -74,12 +74,13 @@ func (h host) within(t *testing.T, open func() error) {
 	defer namespace.Close()
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine
+		runtime.LockOSThread()
 		if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
 			done <- err
 			return
 		}
 		done <- open()
+		select {} // the end of the thread would kill the nodes that it has started
 	}()
 	must(t, <-done)
 }

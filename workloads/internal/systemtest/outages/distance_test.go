@@ -14,39 +14,17 @@ import (
 )
 
 var (
-	roundTrips     = flag.String("round-trips", "*", "round-trip times between nodes: 2ms, 20ms, 70ms")
-	baselineBinary = flag.String("baseline", "", "absolute path of another pawl binary to measure at a distance")
-	loadDuration   = flag.Duration("load", 2*time.Second, "length of each load at a distance, and of its warm-up")
+	roundTrips   = flag.String("round-trips", "*", "round-trip times between nodes: 2ms, 20ms, 70ms")
+	loadDuration = flag.Duration("load", 2*time.Second, "length of each load at a distance, and of its warm-up")
 )
-
-const baseline system = "baseline"
-
-func measuredSystems(t *testing.T) []system {
-	systems := choose[system](t, *commitModes, "isr", "quorum")
-	if *baselineBinary != "" {
-		systems = append(systems, baseline)
-	}
-	if *withKafka {
-		systems = append(systems, kafka)
-	}
-	return systems
-}
-
-// useBinary selects the binary of the baseline for this sandbox, and returns the system to start.
-func (s system) useBinary() system {
-	if s == baseline {
-		*pawlBinary = *baselineBinary
-		return "isr"
-	}
-	return s
-}
 
 // TestDistance prints the speed of one partition whose followers are far away. Its producers are near the leader.
 func TestDistance(t *testing.T) {
 	tb := newTable(t, "round trip", "system", "one at a time, ms", "50/s, ms", "1,000/s, ms", "MB/s", "TCP, MB/s")
+	tb.exclusive()
 	for _, roundTrip := range choose(t, *roundTrips, 2*time.Millisecond, 20*time.Millisecond, 70*time.Millisecond) {
 		for _, s := range measuredSystems(t) {
-			tb.row(fmt.Sprint(roundTrip, ",", s), func(t *testing.T) { measureDistance(t, roundTrip, s) })
+			tb.comparedRow(roundTrip.String(), s, func(t *testing.T) { measureDistance(t, roundTrip, s) })
 		}
 	}
 }
@@ -56,7 +34,7 @@ func measureDistance(t *testing.T, roundTrip time.Duration, s system) {
 	startNetwork(t)
 	delayNodes(t, roundTrip)
 	tcp := tcpBytesPerSecond(t, 1, 2)
-	b := startNodes(t, s.useBinary(), "")
+	b := startNodes(t, s, "")
 	b.createTopic(inputTopic, b.victim)
 	b.restoreLeaders()
 

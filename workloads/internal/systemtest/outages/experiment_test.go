@@ -40,6 +40,10 @@ func (e *experiment) prepare(t *testing.T) {
 		leader = e.bystander
 	}
 	e.createTopic(inputTopic, leader)
+	e.createIdleGroups()
+	if setting := e.fault.clientSetting; setting != "" {
+		must(t, addClientSetting(setting))
+	}
 	e.startProbe(pace, valueBytes)
 	e.progress = []stream{probeAcks}
 	for _, library := range e.libraries {
@@ -94,7 +98,7 @@ func (e *experiment) startVerify() *process.Process {
 	if e.system == kafka {
 		model = "kafka"
 	}
-	duration := *maxHold + 5*time.Second // covers the healing too
+	duration := *maxHold + e.fault.extraHold + 5*time.Second // covers the healing too
 	p := spawn(e.t, "verify", e.pawl("verify", "--model", model, "--duration", duration.String(), "--rate", "50"))
 	ctx, cancel := context.WithTimeout(e.t.Context(), testcluster.Timeout)
 	defer cancel()
@@ -119,7 +123,7 @@ func (e *experiment) holdFault() {
 	if e.system != kafka {
 		go e.diagnosis.watch(ctx, e.testbed, e.start, e.fault.cause)
 	}
-	for time.Since(e.start) < *maxHold && !e.mayEndEarly() {
+	for time.Since(e.start) < *maxHold+e.fault.extraHold && !e.mayEndEarly() {
 		time.Sleep(pace)
 	}
 	if *mustResume {
@@ -181,14 +185,19 @@ func (e *experiment) checkRecords() string {
 
 func (e *experiment) report(probeErrorCount int, lost string) {
 	longest := func(s stream) outage { return e.events.longestOutage(s, e.start, e.end) }
+	c := costs{}
+	for _, s := range e.progress {
+		c.add(fmt.Sprintf("seconds in which %s %s nothing", s.client, s.step), longest(s).length.Seconds(), outageNoiseSeconds)
+	}
 	cells := []string{
 		e.fault.name, string(e.system), fmt.Sprintf("%.0f", e.end.Sub(e.start).Seconds()),
 		fmt.Sprintf("%v (%d)", longest(probeAcks), probeErrorCount),
 	}
 	var expired []string
 	for _, library := range e.libraries {
-		cells = append(cells, fmt.Sprintf("%v / %v / %v",
-			longest(stream{library, acked}), longest(stream{library, committed}), longest(stream{library, relayed})))
+		cells = append(cells, fmt.Sprintf("%v / %v / %v / %v", longest(stream{library, acked}),
+			longest(stream{library, committed}), longest(stream{library, relayed}), longest(stream{library, inspected})))
+		c.add("expired records of "+library, float64(len(e.events.list(stream{library, failed}))), 0)
 		if len(e.events.list(stream{library, abandoned})) > 0 {
 			e.notes = append(e.notes, "a call of "+library+"'s relay hung")
 		}
@@ -196,6 +205,7 @@ func (e *experiment) report(probeErrorCount int, lost string) {
 			expired = append(expired, fmt.Sprint(n, " of ", library))
 		}
 	}
+	c.report(e.t)
 	var diagnosed string
 	if e.system != kafka {
 		diagnosed = fmt.Sprintf("%v / %v", &e.diagnosis.unclean, &e.diagnosis.named)

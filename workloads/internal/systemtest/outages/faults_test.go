@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
 )
 
 // role is what the victim does for the clients. It is a follower of their other partitions in any case.
@@ -18,12 +19,14 @@ const (
 )
 
 type fault struct {
-	name       string
-	role       role
-	fileSystem string         // ext4 if empty
-	inject     func(*testbed) // nil for the control
-	repair     func(*testbed) // if healing the network and starting the victim is not enough
-	cause      string         // a regular expression for the finding of health that names the cause
+	name          string
+	role          role
+	fileSystem    string         // ext4 if empty
+	inject        func(*testbed) // nil for the control
+	repair        func(*testbed) // if healing the network and starting the victim is not enough
+	cause         string         // a regular expression for the finding of health that names the cause
+	extraHold     time.Duration  // beyond -hold
+	clientSetting string         // as for -set
 }
 
 func (f fault) String() string { return f.name }
@@ -38,7 +41,10 @@ const (
 var faults = []fault{
 	{name: "healthy"},
 	{name: "restarted", inject: restart, cause: `.`},
+	{name: "stopped", inject: stop, cause: `.`},
+	{name: "stopped-renamed", inject: stop, cause: `.`, clientSetting: "librdkafka:client.software.name=other"},
 	{name: "killed", inject: kill, cause: `is not running`},
+	{name: "full-crash", inject: crashAll, repair: startLateNode, cause: `.`, extraHold: time.Minute}, // pawl.recovery.wait.ms may pass twice
 	{name: "silent", inject: silence, cause: unresponsive},
 	{name: "paused", inject: pause, repair: resume, cause: unresponsive},
 	{name: "leader-peers", role: leaderOnly, inject: cutFromPeers, cause: unresponsive},
@@ -66,16 +72,34 @@ func cutFromController(b *testbed) { cut(b.t, b.victim, b.controller) }
 func cutFromBystander(b *testbed)  { cut(b.t, b.victim, b.bystander) }
 func cutFromClients(b *testbed)    { cut(b.t, b.victim, clientHost) }
 func dropLargePackets(b *testbed)  { dropAbove(b.t, 1400, b.victim, b.controller, b.bystander) }
+func startLateNode(b *testbed)     { must(b.t, b.node(b.controller).Start()) }
 func freezeDisk(b *testbed)        { b.journalDisk(b.victim).freeze(b.t) }
 func thawDisk(b *testbed)          { b.journalDisk(b.victim).thaw(b.t) }
 func fillDisk(b *testbed)          { b.journalDisk(b.victim).fill(b.t) }
 func freeDisk(b *testbed)          { must(b.t, os.Remove(b.journalDisk(b.victim).ballast())) }
 
-func restart(b *testbed) {
+func stop(b *testbed) {
 	victim := b.node(b.victim)
 	must(b.t, victim.Signal(syscall.SIGTERM))
 	must(b.t, victim.Wait())
-	must(b.t, victim.Start())
+}
+
+func restart(b *testbed) {
+	stop(b)
+	must(b.t, b.node(b.victim).Start())
+}
+
+// crashAll kills all nodes, and starts two of them. As after a crash under load, each of the two has uncommitted records
+// that the other lacks.
+func crashAll(b *testbed) {
+	cutFromBystander(b)
+	time.Sleep(2 * pace)
+	for _, n := range b.Nodes {
+		n.Kill()
+	}
+	healNetwork(b.t)
+	must(b.t, b.node(b.victim).Start())
+	must(b.t, b.node(b.bystander).Start())
 }
 
 // cutNameServers also makes two nodes reconnect, since open connections need no names.

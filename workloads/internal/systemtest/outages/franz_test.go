@@ -5,6 +5,7 @@ package outages
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"log"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -50,6 +52,11 @@ func runFranz(args []string) {
 	ctx := context.Background()
 	go franzProduce(ctx, orExit(kgo.NewClient(common...)))
 	go franzConsume(ctx, orExit(kgo.NewClient(member(args[1])...)))
+	go func() {
+		for ; ; time.Sleep(2 * pace) {
+			franzInspect(kadm.NewClient(orExit(kgo.NewClient(common...))), args[1])
+		}
+	}()
 	relay := member(args[2], kgo.TransactionalID(args[3]), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	for range time.Tick(pace) {
 		session := orExit(kgo.NewGroupTransactSession(relay...))
@@ -86,6 +93,22 @@ func franzConsume(ctx context.Context, client *kgo.Client) {
 			continue
 		}
 		printStep(committed, records...)
+	}
+}
+
+func franzInspect(admin *kadm.Client, group string) {
+	defer admin.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
+	defer cancel()
+	cluster, metadataErr := admin.Metadata(ctx, inputTopic)
+	_, listErr := admin.ListGroups(ctx)
+	groups, describeErr := admin.DescribeGroups(ctx, group)
+	if err := errors.Join(metadataErr, listErr, describeErr, groups.Error()); err != nil {
+		log.Print("admin: ", err)
+		return
+	}
+	for p := range cluster.Topics[inputTopic].Partitions {
+		fmt.Println(inspected, p, group)
 	}
 }
 

@@ -30,6 +30,8 @@ const (
 	// The clients have resumed if no outage in the last steadyPeriod was longer than steadyGap.
 	steadyPeriod = 7 * time.Second
 	steadyGap    = 4 * time.Second
+	// outageNoiseSeconds covers a refresh of franz-go's metadata or an adminTimeout, and the pace.
+	outageNoiseSeconds = 6
 	// healthPatience is how long a row waits for a diagnosis although its clients have resumed.
 	healthPatience = 30 * time.Second
 )
@@ -65,24 +67,28 @@ func choose[T any](t *testing.T, patterns string, choices ...T) (chosen []T) {
 	return chosen
 }
 
-// TestOutages prints the table of outages. A row fails if it loses a record or does not recover, never for a time.
-func TestOutages(t *testing.T) {
-	libraries := choose(t, *clientNames, "java", "librdkafka", "franz-go")
+func measuredSystems(t *testing.T) []system {
 	systems := choose[system](t, *commitModes, "isr", "quorum")
-	columns := []string{"fault", "system", "held, s", "probe (errors)"}
-	for _, library := range libraries {
-		columns = append(columns, library+" producer / consumer / relay")
-	}
-	tb := newTable(t, append(columns, "expired", "lost", "health unclean / cause", "notes")...)
 	if *withKafka {
 		systems = append(systems, kafka)
 	}
 	if len(systems) == 0 {
 		t.Fatal("an empty -commit needs -kafka")
 	}
+	return systems
+}
+
+// TestOutages prints the table of outages. A row fails if it loses a record, does not recover, or is worse than the baseline.
+func TestOutages(t *testing.T) {
+	libraries := choose(t, *clientNames, "java", "librdkafka", "franz-go")
+	columns := []string{"fault", "system", "held, s", "probe (errors)"}
+	for _, library := range libraries {
+		columns = append(columns, library+" producer / consumer / relay / admin")
+	}
+	tb := newTable(t, append(columns, "expired", "lost", "health unclean / cause", "notes")...)
 	for _, f := range choose(t, *faultNames, faults...) {
-		for _, s := range systems {
-			tb.row(f.name+","+string(s), func(t *testing.T) {
+		for _, s := range measuredSystems(t) {
+			tb.comparedRow(f.name, s, func(t *testing.T) {
 				e := experiment{fault: f, system: s, libraries: libraries}
 				e.prepare(t)
 				e.measure()

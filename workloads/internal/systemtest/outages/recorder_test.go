@@ -22,6 +22,7 @@ const (
 	consumed  step = "consumed"  // the consumer has read it
 	committed step = "committed" // the consumer has committed its offset
 	relayed   step = "relayed"   // the relay has committed its copy
+	inspected step = "inspected" // the admin client has listed and described; the key is arbitrary
 	abandoned step = "abandoned" // the relay has given up on a call that does not return
 )
 

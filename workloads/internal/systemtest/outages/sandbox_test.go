@@ -4,6 +4,8 @@ package outages
 
 import (
 	"bufio"
+	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -77,10 +79,22 @@ func newTable(t *testing.T, columns ...string) *table {
 	return tb
 }
 
+// exclusive makes the table run one sandbox at a time, provided that its rows do not call started.
+func (tb *table) exclusive() { tb.starting = make(chan struct{}, 1) }
+
 // row runs body as a subtest in a new sandbox.
 func (tb *table) row(name string, body func(*testing.T)) {
-	result := new(strings.Builder)
-	tb.results = append(tb.results, result)
+	tb.addRow(name, body, func(t *testing.T, lines *strings.Builder) {
+		result := tb.runRow(t)
+		lines.WriteString(result.lines)
+		must(t, result.err)
+	})
+}
+
+// addRow adds a subtest that runs body in a sandbox, and supervise outside.
+func (tb *table) addRow(name string, body func(*testing.T), supervise func(t *testing.T, lines *strings.Builder)) {
+	lines := new(strings.Builder)
+	tb.results = append(tb.results, lines)
 	tb.t.Run(name, func(t *testing.T) {
 		if inSandbox() {
 			t.Cleanup(func() { keepLogs(t) })
@@ -88,21 +102,35 @@ func (tb *table) row(name string, body func(*testing.T)) {
 			return
 		}
 		t.Parallel()
-		tb.starting <- struct{}{}
-		release := sync.OnceFunc(func() { <-tb.starting })
-		defer release()
-		output, err := runSandbox(t, release)
-		for line := range strings.Lines(output) {
-			if cells, ok := strings.CutPrefix(line, resultPrefix); ok {
-				result.WriteString(cells)
-			}
-		}
-		t.Logf("\n%s", output)
-		if err != nil || result.Len() == 0 {
-			fmt.Fprintf(result, "| %s | FAILED |\n", name)
-			t.Errorf("the sandbox failed or gave no result: %v", err)
-		}
+		supervise(t, lines)
 	})
+}
+
+type rowResult struct {
+	lines string // of the table
+	costs costs
+	err   error
+}
+
+// runRow runs the subtest t in a new sandbox, with additional flags. Any goroutine may call it.
+func (tb *table) runRow(t *testing.T, flags ...string) (result rowResult) {
+	tb.starting <- struct{}{}
+	release := sync.OnceFunc(func() { <-tb.starting })
+	defer release()
+	output, err := runSandbox(sandboxCommand(t.Name(), flags), release)
+	t.Logf("%s\n%s", strings.Join(flags, " "), output)
+	for line := range strings.Lines(output) {
+		if cells, ok := strings.CutPrefix(line, resultPrefix); ok {
+			result.lines += cells
+		} else if text, ok := strings.CutPrefix(line, costsPrefix); ok {
+			err = errors.Join(err, json.Unmarshal([]byte(text), &result.costs))
+		}
+	}
+	if err != nil || result.lines == "" {
+		result.lines += fmt.Sprintf("| %s | FAILED |\n", filepath.Base(t.Name()))
+		result.err = fmt.Errorf("the sandbox failed or gave no result: %v", err)
+	}
+	return result
 }
 
 // report adds a line to the table, from within a row.
@@ -111,12 +139,15 @@ func report(cells ...string) { fmt.Printf("%s| %s |\n", resultPrefix, strings.Jo
 // started lets the next row begin. The start of a cluster and its clients takes far more CPU than the rest of a row.
 func started() { fmt.Println(startedLine) }
 
-func runSandbox(t *testing.T, onStarted func()) (output string, err error) {
-	cmd := sandboxCommand(t.Name())
+func runSandbox(cmd *exec.Cmd, onStarted func()) (output string, err error) {
 	pipe, err := cmd.StdoutPipe()
-	must(t, err)
+	if err != nil {
+		return "", err
+	}
 	cmd.Stderr = cmd.Stdout
-	must(t, cmd.Start())
+	if err := cmd.Start(); err != nil {
+		return "", err
+	}
 	for lines := bufio.NewReader(pipe); ; {
 		line, err := lines.ReadString('\n')
 		if line == startedLine+"\n" {
@@ -130,9 +161,9 @@ func runSandbox(t *testing.T, onStarted func()) (output string, err error) {
 	}
 }
 
-func sandboxCommand(test string) *exec.Cmd {
+func sandboxCommand(test string, flags []string) *exec.Cmd {
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
-	args := slices.Concat([]string{"-ec", initScript, "init"}, os.Args,
+	args := slices.Concat([]string{"-ec", initScript, "init"}, os.Args, flags,
 		[]string{"-test.run=" + pattern, "-test.count=1", "-test.v=false"})
 	cmd := exec.Command("sh", args...)
 	cmd.Env = append(cmd.Environ(), sandboxVariable+"=1", "TMPDIR="+scratch,

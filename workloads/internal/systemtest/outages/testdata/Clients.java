@@ -5,7 +5,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.locks.LockSupport;
+import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -22,6 +24,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 public class Clients {
     static final int PARTITIONS = 3;
     static final Duration PACE = Duration.ofSeconds(1);
+    static final int ADMIN_TIMEOUT_MS = 5000;
     static final byte[] VALUE = new byte[2000];
     static final Map<String, Object> common = new HashMap<>();
 
@@ -40,6 +43,7 @@ public class Clients {
         }
         new Thread(Clients::produce).start();
         new Thread(() -> consume(args[1])).start();
+        new Thread(() -> inspect(args[1])).start();
         relay(args[2], args[3]);
     }
 
@@ -71,6 +75,23 @@ public class Clients {
             } catch (KafkaException error) {
                 log("consumer", error);
             }
+        }
+    }
+
+    static void inspect(String group) {
+        var config = new HashMap<>(common);
+        config.putAll(Map.of("request.timeout.ms", ADMIN_TIMEOUT_MS, "default.api.timeout.ms", ADMIN_TIMEOUT_MS));
+        while (true) {
+            try (var admin = Admin.create(config)) {
+                admin.describeCluster().nodes().get();
+                var topic = admin.describeTopics(List.of("input")).allTopicNames().get().get("input");
+                admin.listGroups().all().get();
+                admin.describeConsumerGroups(List.of(group)).all().get();
+                topic.partitions().forEach(partition -> printStep("inspected", partition.partition(), group));
+            } catch (ExecutionException | InterruptedException | KafkaException error) {
+                log("admin", error);
+            }
+            LockSupport.parkNanos(2 * PACE.toNanos());
         }
     }
 

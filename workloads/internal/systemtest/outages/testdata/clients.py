@@ -7,10 +7,12 @@ import time
 import uuid
 from concurrent import futures
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicCollection, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 PARTITIONS = 3
 PACE_SECONDS = 1
+ADMIN_TIMEOUT_SECONDS = 5
 VALUE = os.urandom(2000)
 
 bootstrap, consumer_group, relay_group, transactional_id, *settings = sys.argv[1:]
@@ -92,6 +94,23 @@ def consume():
             log("consumer:", error)
 
 
+def inspect():
+    timeout = {"request_timeout": ADMIN_TIMEOUT_SECONDS}
+    while True:
+        admin = AdminClient(common)
+        try:
+            admin.describe_cluster(**timeout).result()
+            topic = admin.describe_topics(TopicCollection(["input"]), **timeout)["input"].result()
+            if errors := admin.list_consumer_groups(**timeout).result().errors:
+                raise KafkaException(errors[0])
+            admin.describe_consumer_groups([consumer_group], **timeout)[consumer_group].result()
+            for partition in topic.partitions:
+                print_step("inspected", partition.id, consumer_group.encode())
+        except KafkaException as error:
+            log("admin:", error)
+        time.sleep(2 * PACE_SECONDS)
+
+
 def send_offsets(producer, member):
     """Gives up after the transaction's timeout.
 
@@ -133,6 +152,6 @@ def exit_on_exception(failure):
 
 
 threading.excepthook = exit_on_exception
-for part in produce, consume:
+for part in produce, consume, inspect:
     threading.Thread(target=part, daemon=True).start()
 relay()
