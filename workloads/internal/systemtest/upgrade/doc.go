@@ -7,6 +7,7 @@
 // an object store and backups, and those in testdata/standby a trash, a store claim and a cluster link.
 // Those in testdata/quorum have quorum commit, an unverified election and a replica that skipped uploaded records.
 // Those in testdata/defaults have a retained default, records that were set aside, a policy, an IP quota and a cordon.
+// Those in testdata/delegation have a journal volume, a delegation token, a setting of a listener and the backoff of a share group.
 //
 // `make upgrade` builds each release from the git history, starts a cluster of that
 // release, and upgrades it node by node under load. CI does that with the latest release.

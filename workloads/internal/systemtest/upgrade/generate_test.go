@@ -46,6 +46,9 @@ func TestWriteFixtures(t *testing.T) {
 	if level >= metadata.LevelClusterDefaults {
 		t.Run("defaults", func(t *testing.T) { writeDefaultsFixture(t, release, *fixtures) })
 	}
+	if level >= metadata.LevelDelegation {
+		t.Run("delegation", func(t *testing.T) { writeDelegationFixture(t, release, *fixtures) })
+	}
 	// The features fixture has a stopped node of a cluster, and the standby fixture a killed single node.
 	for _, f := range []struct {
 		nodes  int
