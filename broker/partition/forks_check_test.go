@@ -55,6 +55,16 @@ func (l idealLog) status(id record.ProducerID) producer.Status {
 	return s
 }
 
+// markerAfter returns a producer's first marker from an offset on, or nil.
+func (l idealLog) markerAfter(offset record.Offset, id record.ProducerID) *producer.Batch {
+	for _, r := range l[min(offset, l.end()):] {
+		if r.IsMarker && r.ID == id {
+			return r.Batch
+		}
+	}
+	return nil
+}
+
 // outcomes returns which records are committed data, and the first offset from a given one that is in an open transaction.
 func (l idealLog) outcomes(from record.Offset) (visible []bool, stable record.Offset) {
 	visible, stable = make([]bool, len(l)), l.end()

@@ -30,6 +30,8 @@ type forkNode struct {
 	log idealLog
 	// partial means that its producer state came from a log with deleted or compacted records.
 	partial bool
+	// compactedSource is the log of the leader from which it last copied compacted records.
+	compactedSource idealLog
 }
 
 type forks struct {
@@ -42,18 +44,22 @@ type forks struct {
 	deletes       bool
 }
 
+func newForks(c *statetest.Case, deletes bool, policy string) *forks {
+	f := &forks{Case: c, deletes: deletes, everCommitted: map[*producer.Batch]bool{}}
+	f.state = metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3, witness}}
+	for _, id := range f.state.Replicas[:3] {
+		s := newUnassigned(c.T, "cleanup.policy="+policy, "delete.retention.ms=100", "min.cleanable.dirty.ratio=0.1")
+		s.id = id
+		s.start()
+		f.nodes = append(f.nodes, &forkNode{single: s})
+	}
+	f.elect(f.nodes[0])
+	return f
+}
+
 func TestGeneratedForksAndRecovery(t *testing.T) {
 	statetest.Check(t, 3, func(c *statetest.Case) {
-		f := &forks{Case: c, deletes: c.OneIn(3), everCommitted: map[*producer.Batch]bool{}}
-		f.state = metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3, witness}}
-		policy := statetest.Pick(c, "delete", "compact,delete")
-		for _, id := range f.state.Replicas[:3] {
-			s := newUnassigned(c.T, "cleanup.policy="+policy, "delete.retention.ms=100", "min.cleanable.dirty.ratio=0.1")
-			s.id = id
-			s.start()
-			f.nodes = append(f.nodes, &forkNode{single: s})
-		}
-		f.elect(f.nodes[0])
+		f := newForks(c, c.OneIn(3), statetest.Pick(c, "delete", "compact,delete"))
 		do := statetest.Do
 		onNode := func(act func(*forkNode)) func() { return func() { act(statetest.Pick(c, f.nodes...)) } }
 		c.Run(80, f.check,
@@ -77,6 +83,34 @@ func TestGeneratedForksAndRecovery(t *testing.T) {
 			f.check()
 		}
 	}, "fork", "truncated marker", "truncated committed records", "open transaction", "lost tail", "compacted log", "reset log")
+}
+
+// The snapshot at the old log start outlives the truncation, and its high watermark is above the new records.
+func TestGeneratedTruncationsBelowTheLogStart(t *testing.T) {
+	statetest.Check(t, 1, func(c *statetest.Case) {
+		f := newForks(c, true, "delete")
+		former, lagging := f.nodes[0], f.nodes[1]
+		f.writeSome()
+		f.catchUp(lagging)
+		f.writeSome()
+		f.commitTo(former.log.end())
+		f.deleteRecords()
+		start := former.partition().View.Start()
+		f.elect(lagging)
+		f.writeSome()
+		f.catchUp(former)
+		c.Reached("lower log start", former.partition().View.Start() < start)
+		f.restart(former)
+		f.check()
+
+		f.commitTo(lagging.log.end())
+		f.write(0)
+		lagging.checkpoint()
+		committed := lagging.partition().Replica.HighWatermark()
+		f.write(0)
+		f.restart(lagging)
+		c.Require(lagging.partition().Replica.HighWatermark() == committed, "the saved high watermark %d is lost", committed)
+	}, "lower log start")
 }
 
 // assign gives a node the partition's state.
@@ -108,7 +142,7 @@ func (f *forks) elect(n *forkNode) {
 	if end := n.log.end(); end > 0 && n.log[end-1].Next > end {
 		return // it was reset within a batch, and the reference has only whole ones
 	}
-	if f.reopensTransaction(n) && slices.ContainsFunc(f.nodes, (*forkNode).copiedOutcomeWithoutMarker) {
+	if slices.ContainsFunc(f.nodes, func(other *forkNode) bool { return reopensTransaction(n, other) }) {
 		return // that replica keeps the outcome, as guarantees.md says
 	}
 	f.Logf("  node %d leads after epoch %d", n.id, f.state.LeaderEpoch)
@@ -121,23 +155,19 @@ func (f *forks) elect(n *forkNode) {
 	f.beginEpoch(n.id, n.id, witness)
 }
 
-// reopensTransaction reports whether a leader has records of a transaction, but lacks its committed marker.
-func (f *forks) reopensTransaction(leader *forkNode) bool {
-	for _, n := range f.nodes {
-		common := n.log.common(leader.log)
-		for _, r := range n.log[common:] {
-			if r.IsMarker && f.everCommitted[r.Batch] && n.log[:common].status(r.ID).Open {
-				return true
-			}
+// reopensTransaction reports whether a replica has copied compacted records of a transaction without its marker, and the leader
+// has records of that transaction, but not that marker.
+func reopensTransaction(leader, n *forkNode) bool {
+	for id := range forkProducers {
+		txn := n.log.status(id)
+		if !txn.Open || txn.First >= min(n.partition().View.Compaction().Reach, n.log.common(leader.log)) {
+			continue
+		}
+		if applied := n.compactedSource.markerAfter(txn.First, id); applied != nil && applied != leader.log.markerAfter(txn.First, id) {
+			return true
 		}
 	}
 	return false
-}
-
-// copiedOutcomeWithoutMarker reports whether the node has compacted records of a transaction that is open in its log.
-func (n *forkNode) copiedOutcomeWithoutMarker() bool {
-	_, firstOpen := n.log.outcomes(0)
-	return firstOpen < n.partition().View.Compaction().Reach
 }
 
 func (f *forks) writeSome() {
@@ -223,7 +253,9 @@ func (f *forks) exchange(n *forkNode) {
 	f.Logf("  node %d at %d gets%s", n.id, n.log.end(), fetchedText(resp.(*wire.Fetched)))
 	client.HandleResponse(leader.id, call.Seq, resp.(*wire.Fetched), nil, n.at.Now, &out)
 	for _, r := range out.Received {
-		n.partial = n.partial || r.Compaction.Reach > n.log.end()
+		if r.Compaction.Reach > n.log.end() {
+			n.partial, n.compactedSource = true, leader.log
+		}
 		n.table.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, n.at, &n.out)
 	}
 }

@@ -15,7 +15,7 @@ import (
 func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.View = rec.View
 	// If the snapshot cannot be decoded, err skips the steps that need it, and is handled at the end.
-	state, highWatermark, err := decodeSnapshot(rec.Snapshot, at.Now)
+	state, highWatermark, err := decodeRecovered(rec, at.Now)
 	p.Replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
 	if err == nil {
 		p.Producers = state
@@ -79,7 +79,7 @@ func replayProducers(s *producer.State, log storage.View, after []storage.BatchI
 // ReplayedHash returns the hash of the producer state that results from recovering rec, for comparison with
 // Status.ProducerHash.
 func ReplayedHash(rec *storage.RecoveredLog) (uint64, error) {
-	state, highWatermark, err := decodeSnapshot(rec.Snapshot, 0)
+	state, highWatermark, err := decodeRecovered(rec, 0)
 	if err != nil {
 		return 0, err
 	}

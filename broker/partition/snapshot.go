@@ -115,3 +115,13 @@ func decodeSnapshot(b []byte, now clock.Instant) (producer.State, record.Offset,
 	state, err := producer.Restore(b[snapshotHeaderBytes:], now)
 	return state, record.Offset(binary.BigEndian.Uint64(b[1:])), err
 }
+
+// decodeRecovered is decodeSnapshot for a recovered log. A snapshot proves no commit of the batches that follow it. Its
+// high watermark is above those if it was taken at a log start, below which the log has since been truncated.
+func decodeRecovered(rec *storage.RecoveredLog, now clock.Instant) (producer.State, record.Offset, error) {
+	state, highWatermark, err := decodeSnapshot(rec.Snapshot, now)
+	if len(rec.After) > 0 {
+		highWatermark = min(highWatermark, max(rec.After[0].BaseOffset, rec.View.Start()))
+	}
+	return state, highWatermark, err
+}
