@@ -18,6 +18,8 @@ BUG      ?= R24
 BASE     ?= HEAD
 FUZZTIME ?= 20s
 CHECKS   ?= 20000
+RUNS     ?= 1
+FRESH_SEEDS ?= 500
 COUNT    ?= 6
 TIME     ?= 30s
 SEED     ?= 1
@@ -159,7 +161,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests race-hosts upgrade test-packaging test-image test-helm avro-oracle test-azure \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
-		--background vet-platforms apidiff test-mutants test-lab demo
+		--background vet-platforms apidiff test-mutants test-lab demo "rapid RUNS=3 CHECKS=100" test-fresh-seeds
 
 test-short: LONG_TESTS =
 test-short: ## test-unit with fewer generated cases, and without the long tests
@@ -186,6 +188,12 @@ test-sim: ## the Go tests that run whole simulations
 
 test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
+
+.PHONY: test-fresh-seeds
+test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
+	@first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1)); \
+	echo "fresh seeds of the simulator: $$seeds"; \
+	bin/pawlsim sweep --once --seeds $$seeds || { printf '\nTo repeat this: bin/pawlsim sweep --once --seeds %s\n' $$seeds >&2; exit 1; }
 
 test-harm: build ## the promises alone must kill a mutant for each kind of harm (CI_HARM)
 	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
@@ -306,11 +314,8 @@ fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 		done; \
 	done
 
-rapid: ## all property tests with a random seed, and more cases than the default 100 (CHECKS=20000)
-	@for dir in $$(grep -rl --include='*_test.go' -e '"pgregory.net/rapid"' -e '/statetest"' $(SOURCES) | xargs -n1 dirname | sort -u); do \
-		cmd="$(GO) -C $$dir test -count=1 -timeout 60m -rapid.seed=0 -rapid.checks=$(CHECKS)"; \
-		echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
-	done
+rapid: ## all property tests with fresh seeds, which it prints, and more cases than the default 100 (RUNS=1 CHECKS=20000)
+	@GO="$(GO)" .ci/properties $(RUNS) $(CHECKS) $(SOURCES)
 
 ##@ Tests with real processes
 .PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-image test-deb test-helm test-kubernetes manifest test-arm64
