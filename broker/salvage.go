@@ -38,11 +38,18 @@ func (n *Node) pathsToSalvage(failed *logdir.Dir, err error) string {
 	return strings.Join(paths, ",")
 }
 
-// logSalvage logs an error if recovery had to salvage the logs.
+// logSalvage logs an error if recovery had to salvage the logs, and what has become of a journal that was missing.
 func (n *Node) logSalvage(rec *storage.Recovered, dir string) {
 	if d := rec.SalvageCause; d != nil {
 		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(dir, rec.SalvageDir)))
+	}
+	switch {
+	case rec.SalvageDir == journaldir.AwaitedDir:
+		n.log(slog.LevelWarn, "the journal volume lacks this node's intact journal, so a new one is in the data directory", slog.String("log_dir", dir),
+			slog.String("advice", "mount the right volume and restart the node; if that is lost, restart the node once its replicas are in sync"))
+	case rec.SalvageDir != "" && rec.SalvageCause == nil:
+		n.log(slog.LevelInfo, "restored the logs from the journal that has returned", slog.String("log_dir", dir))
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/office"
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -132,14 +131,5 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	// The broker's registration needs the state of the data directories, so reportDirs comes first. Recovered
 	// then supplies the directory id and the corrupt logs, and lets the registration begin.
 	n.reportDirs()
-	c.membership.Recovered(runtime.Directory(), damagedLogs(n.dirs.CorruptLogs()), clean, n.env.Clock.Now(), &c.membershipOut)
-}
-
-// damagedLogs converts log ids to the form in which they are reported to the controller.
-func damagedLogs(ids []storage.LogID) []wire.DamagedLog {
-	var logs []wire.DamagedLog
-	for _, id := range ids {
-		logs = append(logs, wire.DamagedLog{Topic: id.Topic, Index: id.Partition})
-	}
-	return logs
+	c.membership.Recovered(runtime.Directory(), n.dirs.CorruptLogs(), clean, n.env.Clock.Now(), &c.membershipOut)
 }

@@ -270,21 +270,6 @@ func TestWrongJournalVolumeIsSalvaged(t *testing.T) {
 			}
 			s.start(dataPath, "/a") // the segments have every record, since no power was lost
 		})
-		t.Run(name+", at the start", func(t *testing.T) {
-			s := newSite(t, 1, "/a")
-			right := replace(s)
-			_, recovered, err := storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
-			must(t, err)
-			for _, l := range recovered.Logs {
-				if l.Damage == nil {
-					t.Errorf("log %s counts as complete", l.ID)
-				}
-			}
-			s.replaceVolume(right)
-			if _, _, err := storage.Open(s.mount(dataPath, "/a"), s.cfg); !storage.Salvageable(err) {
-				t.Errorf("the journal from before the salvage gives %v, want corruption", err)
-			}
-		})
 	}
 }
 

@@ -31,6 +31,11 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	if err := journaldir.Of(fsys).Prepare(); err != nil {
 		return nil, recovered, err
 	}
+	salvageDir, err := settleAwaitedJournal(fsys, cfg)
+	if err != nil {
+		return nil, recovered, err
+	}
+	recovered.SalvageDir = salvageDir
 	checkpointPayload, err := checkpoint.Read(fsys, checkpointName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -49,8 +54,10 @@ func Open(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	from := replayed.from
 	from.Buffer = &journal.Buffer{Map: true} // for both readings of the journal
 	defer from.Buffer.Release()
-	if err := moveJournal(fsys, from); err != nil {
-		return nil, recovered, withJournalPath(fsys, err)
+	if salvageDir != awaitedDir {
+		if err := moveJournal(fsys, from); err != nil {
+			return nil, recovered, withJournalPath(fsys, err)
+		}
 	}
 	logJournal, err := replayed.openJournal(cfg.journalConfig(), from)
 	if err != nil {

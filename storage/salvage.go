@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -32,6 +33,9 @@ type Salvage struct {
 	fs       vfs.FS
 	metadata *salvageMetadata // nil if the plan covers only some logs, and cannot be applied
 }
+
+// awaitsJournal reports whether the salvage leaves the journal on its volume; see awaited_journal.go.
+func (p *Salvage) awaitsJournal() bool { return p.Dir == awaitedDir }
 
 // SalvagedLog is what remains of one log.
 type SalvagedLog struct {
@@ -94,6 +98,10 @@ func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogI
 	if err != nil {
 		return nil, err
 	}
+	return m.plan(fsys, cause, selected)
+}
+
+func (m *salvageMetadata) plan(fsys vfs.FS, cause *DamageError, selected func(LogID) bool) (_ *Salvage, err error) {
 	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.hasMissingLogsMark, UnusedLogs: sortedIDs(m.unused)}
 	if selected == nil {
 		p.metadata = m
@@ -116,6 +124,11 @@ func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogI
 func (p *Salvage) Apply(opts SalvageOptions) error {
 	if !p.Interrupted {
 		assert.That(p.metadata != nil, "storage: salvage of a selection of logs")
+		if opts.Accept != nil {
+			if err := checkNoJournalReturned(p.fs); err != nil {
+				return err
+			}
+		}
 		// Write the new files to a staging directory. Writing the manifest then commits the salvage.
 		replaced, err := p.stageFiles(opts)
 		if err != nil {
@@ -143,6 +156,9 @@ func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	var plan *Salvage
 	if err == nil {
 		plan, err = planSalvage(fsys, cfg, cause, nil)
+	}
+	if err == nil && journaldir.Of(fsys).HasMarker() && CheckJournalVolume(fsys) != nil {
+		plan.Dir, err = awaitedDir, stopAwaiting(fsys)
 	}
 	if err == nil {
 		assert.Reached("storage: salvaged at the start")

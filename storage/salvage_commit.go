@@ -77,12 +77,9 @@ func nextSalvageDir(fsys vfs.FS) (string, error) {
 	return path.Join(salvagedDir, strconv.Itoa(last+1)), nil
 }
 
-// resetStagingDir durably creates the directories of a store and an empty staging directory.
+// resetStagingDir durably creates the logs directory and an empty staging directory.
 func resetStagingDir(fsys vfs.FS) error {
-	if err := journaldir.Of(fsys).Own(); err != nil {
-		return err
-	}
-	for _, dir := range []string{logsDir, journalDir, salvagedDir, stagingDir} {
+	for _, dir := range []string{logsDir, salvagedDir, stagingDir} {
 		if err := fsys.Mkdir(dir); err != nil {
 			return fmt.Errorf("create %s: %w", dir, err)
 		}
@@ -125,14 +122,21 @@ func completeSalvage(fsys vfs.FS) error {
 		return err
 	}
 	assert.Reached("storage: salvage committed")
-	if err := journaldir.Of(fsys).Own(); err != nil {
-		return err
-	}
 	if err := fsys.Mkdir(m.dir); err != nil {
 		return fmt.Errorf("create %s: %w", m.dir, err)
 	}
 	if err := syncDirs(fsys, salvagedDir); err != nil {
 		return err
+	}
+	takeJournal := journaldir.Of(fsys).Own
+	if m.dir == awaitedDir {
+		takeJournal = journaldir.Of(fsys).Await
+	}
+	if err := takeJournal(); err != nil {
+		return err
+	}
+	if err := fsys.Mkdir(journalDir); err != nil {
+		return fmt.Errorf("create %s: %w", journalDir, err)
 	}
 	kept, err := fsys.List(m.dir)
 	if err != nil {

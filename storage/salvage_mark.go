@@ -11,6 +11,7 @@ const (
 	markEndUnknown = 1
 	markPrefix     = 2
 	markAccepted   = 4
+	markAwaits     = 8
 )
 
 // MissingLogs returns the id of an empty placeholder log, whose mark warns that whole logs may have been
@@ -25,6 +26,8 @@ type SalvageMark struct {
 	Prefix bool
 	// Accepted says that an operator has accepted the loss, so the log may lead.
 	Accepted bool
+	// AwaitsJournal says that the journal was missing from its volume, and restores the log if it returns.
+	AwaitsJournal bool
 }
 
 // SalvageMark decodes l.Damage, and reports whether that is a mark rather than real corruption. If the
@@ -52,7 +55,7 @@ func decodeMark(d *DamageError) *logMark {
 	if d == nil || d.File != salvageMarkFile {
 		return nil
 	}
-	roles := SalvageMark{Prefix: d.Pos&markPrefix != 0, Accepted: d.Pos&markAccepted != 0}
+	roles := SalvageMark{Prefix: d.Pos&markPrefix != 0, Accepted: d.Pos&markAccepted != 0, AwaitsJournal: d.Pos&markAwaits != 0}
 	return &logMark{SalvageMark: roles, endUnknown: d.Pos&markEndUnknown != 0, reason: d.What}
 }
 
@@ -70,6 +73,9 @@ func (m *logMark) encode() *DamageError {
 	}
 	if m.Accepted {
 		d.Pos |= markAccepted
+	}
+	if m.AwaitsJournal {
+		d.Pos |= markAwaits
 	}
 	return d
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -17,6 +18,8 @@ import (
 
 const (
 	reportName = "report.txt"
+	// tailInfix joins the name of a segment and the position from which a salvage has saved its tail.
+	tailInfix = ".from-"
 	// maxLostOffsets limits the size of a hole, and so the number of segments written for it. A larger hole
 	// can only come from a file whose name has a wrong base offset.
 	maxLostOffsets = 1 << 44
@@ -41,10 +44,17 @@ func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error)
 	w := &salvageWriter{Salvage: p, opts: opts, set: newLogSet(p.fs), generations: m.generations, inPlace: map[string]bool{}}
 	w.set.indexInterval, w.set.upgraded = m.indexInterval, m.upgraded
 	defer func() { err = errors.Join(err, w.closeFiles()) }()
+	if !p.awaitsJournal() {
+		if err := journaldir.Of(p.fs).Own(); err != nil {
+			return nil, err
+		}
+	}
 	if err := resetStagingDir(p.fs); err != nil {
 		return nil, err
 	}
+	var ids bytes.Buffer
 	for i := range p.Logs {
+		fmt.Fprintln(&ids, p.Logs[i].ID)
 		if err := w.writeLog(&p.Logs[i]); err != nil {
 			return nil, fmt.Errorf("salvage log %s: %w", p.Logs[i].ID, err)
 		}
@@ -52,8 +62,13 @@ func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error)
 	// No operator has seen the plan, so leave a marked placeholder log that reports the possible loss.
 	if p.LogsMayBeMissing && opts.Accept == nil {
 		l := &Log{state: newLogState(w.set.newSegment(MissingLogs(), 0, 0))}
-		l.setSalvageMark(&logMark{reason: "whole logs may be lost" + w.causeSuffix()})
+		l.setSalvageMark(&logMark{SalvageMark: SalvageMark{AwaitsJournal: p.awaitsJournal()}, reason: "whole logs may be lost" + w.causeSuffix()})
 		w.set.addLog(MissingLogs(), l)
+	}
+	if p.awaitsJournal() {
+		if err := w.create(salvagedLogsName, &ids); err != nil {
+			return nil, err
+		}
 	}
 	if err := w.create(reportName, strings.NewReader(opts.Report)); err != nil {
 		return nil, err
@@ -90,7 +105,11 @@ func (w *salvageWriter) writeCheckpoint() error {
 
 // replacedFiles lists the files of the old store that the new one does not use in place.
 func (w *salvageWriter) replacedFiles() (replaced []string, err error) {
-	for _, dir := range []string{"", journalDir, logsDir} {
+	dirs := []string{"", journalDir, logsDir}
+	if w.awaitsJournal() {
+		dirs, replaced = []string{"", logsDir}, []string{syncedGroupName}
+	}
+	for _, dir := range dirs {
 		names, err := w.fs.List(dir)
 		if err != nil {
 			return nil, fmt.Errorf("list %s: %w", dir, err)
@@ -112,6 +131,9 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	meta := l.metadata
 	accepted := w.opts.Accept != nil && w.opts.Accept(l)
 	active := w.set.newSegment(l.ID, l.End, meta.generation+1)
+	if w.awaitsJournal() && !meta.exact {
+		active.generation += awaitedGenerations
+	}
 	// The initial segment only sets the log start offset, and is discarded.
 	state := newLogState(w.set.newSegment(l.ID, l.Start, 0))
 	for _, r := range l.ranges {
@@ -150,6 +172,7 @@ func (w *salvageWriter) markFor(l *SalvagedLog, accepted bool) *logMark {
 		return nil
 	}
 	mark := &logMark{SalvageMark: SalvageMark{Prefix: l.isPrefix, Accepted: accepted || l.Accepted}, endUnknown: l.EndUnknown}
+	mark.AwaitsJournal = w.awaitsJournal() || old != nil && old.AwaitsJournal && l.metadata.exact
 	switch {
 	case old != nil && w.Cause == nil:
 		mark.reason = old.reason
@@ -278,7 +301,7 @@ func (w *salvageWriter) keepInPlace(r intactRange, old *sourceFile) error {
 	}
 	if end > r.to {
 		tail := io.NewSectionReader(old.File, r.to, end-r.to)
-		if err := w.create(fmt.Sprintf("%s.from-%d", name, r.to), tail); err != nil {
+		if err := w.create(fmt.Sprint(name, tailInfix, r.to), tail); err != nil {
 			return err
 		}
 	}

@@ -131,7 +131,8 @@ type Recovered struct {
 	Spares  int            // files that were kept for reuse; the next checkpoint removes them
 	Missing bool           // the directory was empty: this is the first start
 
-	// SalvageCause is why OpenOrSalvage rebuilt the store, or nil. SalvageDir has the old files.
+	// SalvageCause is why OpenOrSalvage rebuilt the store, or nil. SalvageDir has the old files. It is also set
+	// while the store awaits a journal that was missing from its volume, and after a restoration from that journal.
 	SalvageCause *DamageError
 	SalvageDir   string
 }

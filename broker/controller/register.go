@@ -234,7 +234,7 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 		onlyReplica := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), restarted)) == 0
 		// A zero DirID means the first directory.
 		inWipedDir := wiped && s.image.AssignedDir(reg.Node, p.Topic, p.Index) == metadata.DirID{}
-		logLost := inWipedDir || (!onlyReplica && reg.isDamaged(p))
+		logLost := inWipedDir || (!onlyReplica && s.hasLostLog(reg, p))
 		offline := s.image.Offline(reg.Node, p) // its directory has failed; it is checked when that returns
 		isUnsynced := s.ackedWithoutSync(p, current)
 		mayLackUnsynced := !reg.cleanShutdown && !offline && (isUnsynced || s.ackedWithoutSync(p, previous))
@@ -301,8 +301,16 @@ func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) [
 	return records
 }
 
-func (r *registration) isDamaged(p *metadata.Partition) bool {
-	return slices.ContainsFunc(r.damaged, func(d wire.DamagedLog) bool { return d.Topic == p.Topic && d.Index == p.Index })
+// hasLostLog reports whether the broker's log counts as lost. One that may return with its journal volume does not, if
+// the partition would otherwise wait for an operator's unclean election. The broker keeps that log offline.
+func (s *sequence) hasLostLog(reg *registration, p *metadata.Partition) bool {
+	i := slices.IndexFunc(reg.damaged, func(d wire.DamagedLog) bool { return d.Topic == p.Topic && d.Index == p.Index })
+	if i < 0 {
+		return false
+	}
+	t, _ := s.image.TopicByID(p.Topic)
+	mayReturn := reg.damaged[i].Epoch < 0
+	return !mayReturn || p.CanSpare(reg.Node) || s.topicConfig(t).UncleanLeaderAllowed
 }
 
 // ackedWithoutSync reports whether a power failure can lose acknowledged records of the

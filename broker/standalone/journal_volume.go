@@ -151,7 +151,7 @@ func (v *journalVolume) logUnused(dirs []dataDir) {
 	for _, name := range names {
 		_, isJournal := journaldir.ParseName(name)
 		if isJournal && !slices.ContainsFunc(dirs, func(d dataDir) bool { return journaldir.Uses(d.FS, name) }) {
-			v.log.Warn("no data directory of this node uses a journal; remove it unless a copy of a data directory needs it",
+			v.log.Warn("no data directory of this node uses a journal; it is kept, since it may have the last copy of records",
 				slog.String("journal", filepath.Join(v.path, name)))
 		}
 	}

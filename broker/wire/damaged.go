@@ -11,8 +11,9 @@ type DamagedLog struct {
 	Topic metadata.TopicID
 	Index int32 // the partition
 	// Epoch is the partition epoch that the node knew when it found the loss. The replica
-	// can rejoin the ISR only in a later epoch, with a new log. Epoch is unused in a
-	// registration, since the node has not replicated anything by then.
+	// can rejoin the ISR only in a later epoch, with a new log. A registration needs no epoch,
+	// since the node has not replicated anything by then. There a negative one says that the
+	// records may return with the node's journal volume, which older controllers ignore.
 	Epoch metadata.PartitionEpoch
 }
 

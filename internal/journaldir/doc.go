@@ -8,6 +8,8 @@
 // directory and a snapshot of either side from another run are therefore one case: the journal is lost. Whatever else
 // the volume has is left alone.
 //
+// A lost journal is awaited if the node has started without it. Its marker is then in AwaitedDir.
+//
 // A journal is borrowed if the data directory is a copy, and the original's marker still names that journal. A borrowed
 // journal is copied, and never changed.
 //

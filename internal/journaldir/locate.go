@@ -35,7 +35,7 @@ func (m *Mount) locateOnce() (err error) {
 	}
 	m.at = place{fs: m.FS, dir: lostName}
 	m.borrowed, m.unmounted, m.lost = false, false, nil
-	m.marker, err = readMarker(m.FS)
+	m.marker, err = readMarker(m.FS, Name)
 	switch {
 	case errors.As(err, &m.lost):
 		err = nil

@@ -48,16 +48,16 @@ func decodeMarker(b []byte) (*marker, error) {
 func (m *marker) names(dir string) bool { return m != nil && (dir == m.name || dir == m.previous) }
 
 // readMarker returns the marker of a data directory, or nil if it has none. A corrupt one is a *vfs.DamageError.
-func readMarker(data vfs.FS) (*marker, error) {
-	if _, err := data.List(Name); !errors.Is(err, syscall.ENOTDIR) {
+func readMarker(data vfs.FS, file string) (*marker, error) {
+	if _, err := data.List(file); !errors.Is(err, syscall.ENOTDIR) {
 		return nil, err
 	}
-	payload, err := checkpoint.Read(data, Name)
+	payload, err := checkpoint.Read(data, file)
 	if errors.Is(err, syscall.EIO) { // only an error that persists counts
-		payload, err = checkpoint.Read(data, Name)
+		payload, err = checkpoint.Read(data, file)
 	}
 	if errors.Is(err, syscall.EIO) {
-		err = &vfs.DamageError{File: Name, What: "unreadable: " + err.Error()}
+		err = &vfs.DamageError{File: file, What: "unreadable: " + err.Error()}
 	}
 	if err != nil {
 		return nil, err
@@ -86,8 +86,11 @@ func ParseName(name string) (Owner, bool) {
 	return Owner{Node: parts[0], Cluster: strings.Join(parts[1:directory], "."), Directory: parts[directory]}, true
 }
 
-// Uses reports whether the marker of a data directory names an entry of a volume, or cannot be read.
+// Uses reports whether a data directory uses or awaits an entry of a volume, or has a marker that cannot be read.
 func Uses(data vfs.FS, name string) bool {
-	m, err := readMarker(data)
+	m, err := readMarker(data, Name)
+	if m == nil && err == nil {
+		m, err = readMarker(data, path.Join(AwaitedDir, Name))
+	}
 	return err != nil || m.names(name)
 }

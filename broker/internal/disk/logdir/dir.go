@@ -81,6 +81,7 @@ type Dir struct {
 	// opened; see AbandonLog.
 	unopened          map[storage.LogID]*storage.RecoveredLog
 	strays            map[storage.LogID]*storage.RecoveredLog // see stray.go
+	missing           map[storage.LogID]bool                  // see MarkMissingLogs
 	requestedReplicas int                                     // replicas that the controller is asked to assign here
 
 	env         Env
@@ -203,7 +204,10 @@ func (d *Dir) JobDone(res *job.Result) {
 	case job.Append:
 		d.updateOutOfSpace(res.Err)
 		return
+	case job.Reset:
+		d.logReplaced(j.Log, res.Err)
 	case job.Delete:
+		d.logReplaced(j.Log, res.Err)
 		if errors.Is(res.Err, storage.ErrNoSpace) {
 			d.updateOutOfSpace(res.Err)
 			d.deletes.add(j.Log, now)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/control/dirreport"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -265,18 +266,26 @@ const unknownUsableBytes = 1 << 40
 // It leaves out a log that is merely incomplete, which means that other replicas can restore its missing
 // bytes. Such a log is reported once it is open. Unlike the report at startup, that one never removes the
 // partition's last eligible replica, which can therefore go on to repair itself from the others.
-func (s *Set) CorruptLogs() []storage.LogID {
+func (s *Set) CorruptLogs() (logs []wire.DamagedLog) {
 	isCorrupt := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
-	ids := map[storage.LogID]bool{}
+	mayReturn := map[storage.LogID]bool{}
 	for _, d := range s.All {
 		for id, l := range d.unopened { //pawl:unordered fills a set
 			hasIntactCopy := func(d *Dir) bool { return d.unopened[id] != nil && !isCorrupt(d.unopened[id]) }
 			if isCorrupt(l) && id != storage.MissingLogs() && !slices.ContainsFunc(s.All, hasIntactCopy) {
-				ids[id] = true
+				mark, _ := l.SalvageMark()
+				mayReturn[id] = mayReturn[id] || mark.AwaitsJournal && !mark.Accepted
 			}
 		}
 	}
-	return sortedIDs(ids)
+	for _, id := range sortedIDs(mayReturn) {
+		log := wire.DamagedLog{Topic: id.Topic, Index: id.Partition}
+		if mayReturn[id] {
+			log.Epoch = -1
+		}
+		logs = append(logs, log)
+	}
+	return logs
 }
 
 // MarkMissingLogs keeps a lost log from being served as an empty one.
@@ -284,8 +293,9 @@ func (s *Set) CorruptLogs() []storage.LogID {
 // The recovery of a corrupt store (a salvage) may lose whole logs without knowing which. It then leaves a
 // placeholder log with the id storage.MissingLogs. In a directory with that placeholder, a replica without a
 // log may be either empty or lost. That matters if no other replica is known to have its committed records.
+// While a journal is awaited it matters in every ISR and ELR, since the other members may lack their volumes too.
 // MarkMissingLogs gives each such replica an unopened log that is marked as damaged, which keeps it offline.
-// If there is no such replica, it deletes the placeholder.
+// The placeholder is deleted once there is no such replica.
 func (s *Set) MarkMissingLogs(image metadata.Image) {
 	for _, d := range s.All {
 		placeholder := d.unopened[storage.MissingLogs()]
@@ -293,18 +303,31 @@ func (s *Set) MarkMissingLogs(image metadata.Image) {
 			continue
 		}
 		delete(d.unopened, placeholder.ID)
-		needed := false
+		mark, _ := placeholder.SalvageMark()
+		d.missing = map[storage.LogID]bool{}
 		for p := range image.PartitionsOf(s.self) {
 			id := storage.LogID{Topic: p.Topic, Partition: p.Index}
-			if d.unopened[id] == nil && d.HasID(image.AssignedDir(s.self, p.Topic, p.Index)) && hasOnlyCopy(p, s.self) {
+			isReliedOn := hasOnlyCopy(p, s.self) || mark.AwaitsJournal && slices.Contains(slices.Concat(p.ISR, p.ELR), s.self)
+			if d.unopened[id] == nil && d.HasID(image.AssignedDir(s.self, p.Topic, p.Index)) && isReliedOn {
 				assert.Reached("broker: only copy of a partition may be lost")
 				d.unopened[id] = &storage.RecoveredLog{ID: id, Damage: placeholder.Damage}
-				needed = true
+				d.missing[id] = true
 			}
 		}
-		if !needed {
+		if len(d.missing) == 0 {
 			d.Submit(job.Delete{Log: placeholder.ID})
 		}
+	}
+}
+
+// logReplaced takes the result of a reset or deletion, and deletes the placeholder after that of the last missing log.
+func (d *Dir) logReplaced(id storage.LogID, err error) {
+	if err != nil || !d.missing[id] {
+		return
+	}
+	delete(d.missing, id)
+	if len(d.missing) == 0 {
+		d.Submit(job.Delete{Log: storage.MissingLogs()})
 	}
 }
 

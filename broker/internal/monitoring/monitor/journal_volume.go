@@ -9,6 +9,9 @@ import (
 
 const journalSpaceAdvice = "enlarge the volume of pawl.journal.dir, or remove other files from it; deleting records frees no space there"
 
+// lateVolumeAdvice precedes any advice that gives up records.
+const lateVolumeAdvice = "if a node has started without its journal volume, mount that and restart the node, which restores its records; otherwise "
+
 // blameJournalVolume rewrites the disk-full problems of a node whose journal volume is full, which makes every data
 // directory count as full.
 func blameJournalVolume(v *view, node metadata.NodeID, problems ...health.Problem) []health.Problem {

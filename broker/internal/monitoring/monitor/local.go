@@ -204,6 +204,9 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 			p.NextStep = fmt.Sprintf("no other replica is known to be complete: to serve the records of one that is intact, "+
 				"run pawl cluster elect %s %d --unclean --replica NODE; otherwise %s", replica.Topic, replica.Index, p.NextStep)
 		}
+		if replica.Offline && v.Journal.Path != "" {
+			p.NextStep = lateVolumeAdvice + p.NextStep
+		}
 		problems = append(problems, p)
 	}
 	return problems

@@ -55,9 +55,13 @@ func keepOfflineIfSalvaged(p *local.Partition, rec *storage.RecoveredLog, out *l
 		return false
 	}
 	p.OfflineErr = &salvagedError{mark, rec.Damage}
+	advice := offlineAdvice
+	if mark.AwaitsJournal {
+		advice = "mount the journal volume and restart this node; if that is lost, see pawl cluster health"
+	}
 	if !mark.Accepted {
 		p.Log(out, slog.LevelError, "partition is offline because its log may have lost records",
-			slog.String("err", rec.Damage.What), slog.String("advice", offlineAdvice))
+			slog.String("err", rec.Damage.What), slog.String("advice", advice))
 	}
 	return true
 }

@@ -187,6 +187,8 @@ func TestClusterNodeRecoversFromAWrongJournalVolume(t *testing.T) {
 			if got := exported(c, n.DataDirs()); got != 30 {
 				t.Errorf("the node has %d records, want 30", got)
 			}
+			c.Start()
+			wantText(t, n.Log(), "moved the journal")
 		})
 	}
 }

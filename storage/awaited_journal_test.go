@@ -1,0 +1,231 @@
+package storage_test
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/internal/journaldir"
+	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// startNode opens the store as a node of a cluster does.
+func (s *site) startNode() storage.Recovered {
+	s.t.Helper()
+	store, recovered, err := storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
+	must(s.t, err)
+	s.store = store
+	return recovered
+}
+
+func (s *site) requireRestored(recovered storage.Recovered) {
+	s.t.Helper()
+	for _, l := range recovered.Logs {
+		if l.Damage != nil {
+			s.t.Fatalf("log %s is offline: %v", l.ID, l.Damage)
+		}
+	}
+	s.requireAll(recovered)
+}
+
+func TestWrongJournalVolumeIsLeftAloneUntilTheRightOneReturns(t *testing.T) {
+	for name, replace := range wrongVolumes {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, 1, "/a")
+			right := replace(s)
+			wrong := s.disks["/a"].Contents()
+			for range 2 {
+				for _, l := range s.startNode().Logs {
+					if mark, _ := l.SalvageMark(); !mark.AwaitsJournal {
+						t.Errorf("log %s does not await its journal: %v", l.ID, l.Damage)
+					}
+				}
+				must(t, s.store.Close(nil))
+				s.kill()
+			}
+			if !reflect.DeepEqual(wrong, s.replaceVolume(right)) {
+				t.Error("the wrong volume has changed")
+			}
+			s.requireRestored(s.startNode())
+			if s.hasJournalFiles(dataPath) {
+				t.Error("the journal stays in the data directory")
+			}
+		})
+	}
+}
+
+func TestLateJournalVolumeSurvivesACrashAtEveryCall(t *testing.T) {
+	for name, isMounted := range map[string]bool{"salvage": false, "restoration": true} {
+		t.Run(name, func(t *testing.T) {
+			var right simdisk.Contents
+			prepare := func(seed uint64) *site {
+				s := newSite(t, seed, "/a")
+				s.crash()
+				right = s.replaceVolume(nil)
+				if isMounted {
+					s.startNode()
+					s.replaceVolume(right)
+				}
+				return s
+			}
+			atEveryCall(t, prepare, func(s *site) { _, _, _ = storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg) }, func(s *site) {
+				if isMounted {
+					right = s.replaceVolume(nil)
+				}
+				if s.rng.IntN(2) == 0 {
+					s.startNode() // late once more
+				}
+				maps.Copy(right, s.disks["/a"].Contents())
+				s.replaceVolume(right)
+				s.requireRestored(s.startNode())
+			})
+		})
+	}
+}
+
+func TestReplacedJournalVolumeIsUsedAfterACleanShutdown(t *testing.T) {
+	s := newSite(t, 1, "/a")
+	s.replaceVolume(nil)
+	s.startNode()
+	must(t, s.store.Delete(storage.MissingLogs()))
+	s.appendSome()
+	s.kill()
+	if dir := s.startNode().SalvageDir; dir != journaldir.AwaitedDir || s.hasJournalFiles("/a") {
+		t.Fatalf("a start after a crash uses the empty volume, and reports %q", dir)
+	}
+	must(t, s.store.Close(nil))
+	s.kill()
+	s.requireRestored(s.startNode())
+	if !s.hasJournalFiles("/a") {
+		t.Error("the new volume stays unused")
+	}
+}
+
+func TestOperatorDoesNotGiveUpAReturnedJournal(t *testing.T) {
+	s := newSite(t, 1, "/a")
+	s.crash()
+	right := s.replaceVolume(nil)
+	s.startNode()
+	s.kill()
+	s.recoverLogs(dataPath) // accepts the loss, but no log serves yet
+	s.replaceVolume(right)
+	plan, err := storage.PlanSalvage(s.mount(dataPath, ""), s.cfg, nil)
+	must(t, err)
+	if err := plan.Apply(storage.SalvageOptions{Accept: acceptAll}); err == nil || !strings.Contains(err.Error(), "start the node") {
+		t.Fatalf("the salvage returns %v", err)
+	}
+	s.kill()
+	s.requireRestored(s.startNode())
+}
+
+type logContents struct {
+	Start, End record.Offset
+	Batches    string
+}
+
+func readLog(c *statetest.Case, v storage.View) logContents {
+	contents := logContents{Start: v.Start(), End: v.End()}
+	for offset := v.Start(); offset < v.End(); {
+		region, err := v.Read(offset, v.End(), 1<<20)
+		c.Require(err == nil, "read at %d: %v", offset, err)
+		b := make([]byte, region.Len)
+		_, err = region.File.ReadAt(b, region.Pos)
+		c.Require(err == nil, "read at %d: %v", offset, err)
+		contents.Batches, offset = contents.Batches+string(b), region.Next
+	}
+	return contents
+}
+
+func readLogs(c *statetest.Case, recovered storage.Recovered) map[storage.LogID]logContents {
+	logs := map[storage.LogID]logContents{}
+	for _, l := range recovered.Logs {
+		c.Require(l.Damage == nil, "log %s is offline: %v", l.ID, l.Damage)
+		logs[l.ID] = readLog(c, l.View)
+	}
+	return logs
+}
+
+// changeLog makes a random change of a log that ends at s.ends[id].
+func (s *site) changeLog(c *statetest.Case, id storage.LogID, mayBeUnsynced bool) (v storage.View) {
+	var err error
+	switch end := s.ends[id]; {
+	case c.OneIn(12):
+		v, err = s.store.Reset(id, statetest.Between(c, 0, end))
+	case c.OneIn(5) && end > 0:
+		v, err = s.store.Truncate(id, max(0, end-statetest.Between[record.Offset](c, 1, 6)))
+	case c.OneIn(10) && end > 0 && mayBeUnsynced:
+		v, err = s.store.RaiseStart(id, statetest.Between(c, 0, end), nil)
+	default:
+		value := slices.Repeat([]byte{byte(c.Uint32())}, statetest.Pick(c, 40, 300, 800))
+		b := record.NewBuilder().Append(7, nil, value).Build(record.Options{})
+		b.Assign(end, 3)
+		unsynced := mayBeUnsynced && c.OneIn(4)
+		result := s.store.Commit([]storage.Write{{
+			Log: id, Batches: []record.Batch{b}, SegmentBytes: 2000, AppendTime: record.NoTimestamp, PageCache: unsynced, SkipJournal: unsynced,
+		}})[0]
+		v, err = result.View, result.Err
+	}
+	c.Require(err == nil, "change log %s: %v", id, err)
+	s.ends[id] = v.End()
+	return v
+}
+
+// A late mount must give the logs of a punctual one, except for those that have changed in between.
+func TestGeneratedLateJournalVolumes(t *testing.T) {
+	statetest.Check(t, 3, func(c *statetest.Case) {
+		s := newSite(t, c.Uint64(), "/a")
+		for range c.IntN(40) {
+			s.changeLog(c, statetest.Pick(c, ids()...), true)
+			if c.OneIn(20) {
+				must(t, s.store.BeginCheckpoint(nil))
+				must(t, s.store.FinishCheckpoint())
+			}
+		}
+		newest := storage.LogID{Topic: [16]byte{9}}
+		s.changeLog(c, newest, true)
+		s.crash()
+		crashed := s.contents()
+		punctual := s.startNode()
+		want := readLogs(c, punctual)
+		c.Reached("lost unsynced tail", slices.ContainsFunc(punctual.Logs, func(l storage.RecoveredLog) bool { return l.TailLost }))
+
+		s.restore(dataPath, crashed[dataPath])
+		s.restore("/a", nil)
+		salvaged := s.startNode().Logs[1:] // without the placeholder
+		c.Reached("log without files", len(salvaged) < len(want))
+		for _, l := range salvaged {
+			s.ends[l.ID] = l.View.End()
+			switch mark, _ := l.SalvageMark(); {
+			case c.OneIn(8):
+				must(t, s.store.Delete(l.ID))
+				delete(want, l.ID)
+			case c.OneIn(3) && mark.Prefix:
+				c.Reached("changed log", true)
+				want[l.ID] = readLog(c, s.changeLog(c, l.ID, false))
+			default:
+				c.Reached("hole", !mark.Prefix)
+				c.Reached("short log", l.View.End() < want[l.ID].End)
+			}
+		}
+		if c.OneIn(2) {
+			must(t, s.store.Close(nil))
+		}
+		s.crash()
+		s.restore("/a", crashed["/a"])
+		if c.OneIn(2) {
+			s.disks[dataPath].CutPowerAt(c.Int64N(400), c.Uint64())
+			_, _, _ = storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
+			s.crash()
+		}
+		got := readLogs(c, s.startNode())
+		c.Require(len(got) == len(want), "%d logs, want %d", len(got), len(want))
+		for id, w := range want {
+			c.Require(got[id] == w, "log %s is [%d, %d), want the records [%d, %d)", id, got[id].Start, got[id].End, w.Start, w.End)
+		}
+	}, "lost unsynced tail", "log without files", "changed log", "hole", "short log")
+}
