@@ -13,7 +13,13 @@ import (
 )
 
 // Parse validates a file. The error for a mistake in its contents begins with the line.
-func Parse(file []byte) (*Scenario, error) {
+func Parse(file []byte) (*Scenario, error) { return parse(file, MaxPartitions) }
+
+// ParseLayout is Parse for a caller that reduces the topics and replaces the load. It accepts more partitions and records
+// than a run can have.
+func ParseLayout(file []byte) (*Scenario, error) { return parse(file, maxLayoutPartitions) }
+
+func parse(file []byte, maxPartitions int) (*Scenario, error) {
 	if len(file) > MaxFileBytes {
 		return nil, fmt.Errorf("the file is larger than %d bytes", MaxFileBytes)
 	}
@@ -32,9 +38,7 @@ func Parse(file []byte) (*Scenario, error) {
 	for _, v := range f["latency"].items() {
 		s.parseLatency(v)
 	}
-	for _, v := range f["topics"].required().entries() {
-		s.parseTopic(v)
-	}
+	s.parseTopics(f["topics"].required(), maxPartitions)
 	for _, v := range f["settings"].entries() {
 		setting := settingOf(v)
 		v.key = "settings" // the error names the setting
@@ -44,10 +48,14 @@ func Parse(file []byte) (*Scenario, error) {
 	for _, v := range f["events"].items() {
 		s.parseEvent(v)
 	}
+	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	limit := int64(min(maxRecords, maxLoadBytes/max(s.Load.RecordBytes, 1)))
+	if maxPartitions == MaxPartitions && s.Records() > limit {
+		f["load"].fail("%d records in all, and the limit is %d; lower the rate or the duration", s.Records(), limit)
+	}
 	if root.failed() {
 		return nil, *root.err
 	}
-	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	return s, nil
 }
 
@@ -91,7 +99,7 @@ func (s *Scenario) parseRoles(voters, controllerOnly value) {
 		}
 		s.Nodes[i].ControllerOnly = true
 	}
-	if s.brokers() == 0 {
+	if len(s.Brokers()) == 0 {
 		controllerOnly.fail("no broker remains")
 	}
 }
@@ -112,12 +120,8 @@ func (s *Scenario) parseNodes(list value) (nodes []int) {
 }
 
 func (s *Scenario) parseZone(v value) string {
-	var zones []string
-	for _, n := range s.Nodes {
-		zones = append(zones, n.Zone)
-	}
 	if v.given() {
-		v.check(checkChoice(v.text(), slices.Compact(slices.Sorted(slices.Values(zones)))...))
+		v.check(checkChoice(v.text(), s.Zones()...))
 	}
 	return v.text()
 }
@@ -139,41 +143,51 @@ func (s *Scenario) parseLatency(v value) {
 	}
 }
 
-func (s *Scenario) parseTopic(v value) {
-	if v.failed() {
-		return
+func (s *Scenario) parseTopics(topics value, maxPartitions int) {
+	partitions, names := 0, map[string]string{}
+	for _, v := range topics.entries() {
+		normalized := strings.ReplaceAll(v.key, ".", "_")
+		if other, ok := names[normalized]; ok {
+			v.fail("the name collides with %s, because '.' and '_' count as the same", other)
+		}
+		names[normalized] = v.key
+		t := s.parseTopic(v, maxPartitions)
+		partitions += t.Partitions
+		if partitions > maxPartitions {
+			v.fail("the topics have more than %d partitions", maxPartitions)
+		}
+		if v.failed() {
+			return
+		}
+		s.Topics = append(s.Topics, t)
 	}
+}
+
+func (s *Scenario) parseTopic(v value, maxPartitions int) Topic {
 	v.check(metadata.ValidateTopicName(v.key))
 	if metadata.IsInternal(v.key) || v.key == "__cluster_metadata" {
 		v.fail("an internal topic cannot be simulated")
 	}
-	for _, other := range s.Topics {
-		if strings.ReplaceAll(other.Name, ".", "_") == strings.ReplaceAll(v.key, ".", "_") {
-			v.fail("the name collides with %s, because '.' and '_' count as the same", other.Name)
-		}
-	}
-	f := v.fields(append([]string{"partitions", "replicas"}, topicSettings...)...)
+	settings := append([]string{Acks}, topicSettings...)
+	f := v.fields(append([]string{"partitions", "replicas"}, settings...)...)
 	t := Topic{Name: v.key}
 	switch {
 	case !f["replicas"].given():
-		t.Partitions = f["partitions"].required().number(1, MaxPartitions)
+		t.Partitions = f["partitions"].required().number(1, maxPartitions)
 	case f["partitions"].given() || f[ReplicationFactor].given():
 		f["replicas"].fail("cannot be combined with partitions or %s", ReplicationFactor)
 	default:
 		t.Replicas = s.parseReplicas(f["replicas"].required())
 		t.Partitions = len(t.Replicas)
 	}
-	for _, name := range topicSettings {
+	for _, name := range settings {
 		if f[name].given() {
 			setting := settingOf(f[name])
 			f[name].check(s.checkValue(name, setting.Value))
 			t.Settings = append(t.Settings, setting)
 		}
 	}
-	s.Topics = append(s.Topics, t)
-	if s.Partitions() > MaxPartitions {
-		v.fail("the topics have more than %d partitions", MaxPartitions)
-	}
+	return t
 }
 
 func (s *Scenario) parseReplicas(list value) (partitions [][]int) {
@@ -197,14 +211,17 @@ func (s *Scenario) requireBrokers(v value, nodes []int) {
 }
 
 func (s *Scenario) parseLoad(v value) {
-	f := v.fields("duration", "rate", "zone")
+	f := v.fields("duration", "rate", "zone", "record-bytes", "backoff", "burst", "settle", "applications", "idle-groups")
 	s.Load = Load{
-		Duration: cmp.Or(f["duration"].duration(time.Second, maxDuration), 20*time.Second),
-		Rate:     cmp.Or(f["rate"].number(1, 200), 10),
-		Zone:     s.parseZone(f["zone"]),
-	}
-	if records := s.Records(); records > maxRecords {
-		v.fail("%d records in all, and the limit is %d; lower the rate or the duration", records, maxRecords)
+		Duration:     cmp.Or(f["duration"].duration(time.Second, maxDuration), 20*time.Second),
+		Rate:         cmp.Or(f["rate"].number(1, 200), 10),
+		Zone:         s.parseZone(f["zone"]),
+		RecordBytes:  f["record-bytes"].number(100, 16_000),
+		Backoff:      f["backoff"].duration(10*time.Millisecond, time.Second),
+		Burst:        f["burst"].number(0, 100),
+		Settle:       f["settle"].duration(time.Second, maxDuration),
+		Applications: f["applications"].boolean(),
+		IdleGroups:   f["idle-groups"].number(0, 100),
 	}
 }
 
@@ -213,7 +230,7 @@ func (s *Scenario) parseEvent(v value) {
 		v.fail("more than %d events", maxEvents)
 		return
 	}
-	f := v.fields("at", "action", "zone", "nodes", "for", "delay")
+	f := v.fields("at", "action", "zone", "nodes", "peers", "for", "delay")
 	e := Event{
 		Line:   v.line,
 		At:     f["at"].required().duration(0, maxDuration),
@@ -222,7 +239,7 @@ func (s *Scenario) parseEvent(v value) {
 		For:    f["for"].duration(time.Millisecond, maxDuration),
 		Delay:  f["delay"].duration(time.Millisecond, maxDiskDelay),
 	}
-	f["action"].check(checkChoice(e.Action, PowerOff, Kill, Stop, Isolate, SlowDisk, RollingRestart, Drain))
+	f["action"].check(checkChoice(e.Action, PowerOff, Kill, Stop, Isolate, SlowDisk, RollingRestart, Drain, Pause, Cut, DropLarge))
 	switch hasZone, hasNodes := f["zone"].given(), f["nodes"].given(); {
 	case hasZone && !hasNodes:
 		e.Nodes = s.nodesWhere(func(n Node) bool { return n.Zone == e.Zone && !(e.Action == Drain && n.ControllerOnly) })
@@ -247,5 +264,22 @@ func (s *Scenario) parseEvent(v value) {
 	case e.Action == Drain:
 		s.requireBrokers(v, e.Nodes)
 	}
+	if e.Action.OnLinks() {
+		e.Peers = s.parsePeers(f["peers"], e.Nodes)
+	} else if f["peers"].given() {
+		f["peers"].fail("applies only to %s and %s", Cut, DropLarge)
+	}
 	s.Events = append(s.Events, e)
+}
+
+// parsePeers returns the other ends of some nodes' links, by default all nodes.
+func (s *Scenario) parsePeers(v value, nodes []int) []int {
+	peers := s.nodesWhere(func(Node) bool { return true })
+	if v.given() {
+		peers = s.parseNodes(v.required())
+	}
+	if len(nodes) == 1 && slices.Equal(nodes, peers) {
+		v.fail("a link needs two different nodes")
+	}
+	return peers
 }

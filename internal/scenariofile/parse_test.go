@@ -41,8 +41,8 @@ func TestParse(t *testing.T) {
 	for _, pair := range [][2]any{
 		{s.Nodes, []Node{{100, "a", true}, {0, "a", false}, {1, "b", false}, {2, "c", false}}},
 		{s.Topics[1].Replicas, [][]int{{3, 1}, {1, 2}}},
-		{s.TopicConfig(s.Topics[0]), TopicConfig{Replication: 3, MinISR: 2}},
-		{s.TopicConfig(s.Topics[1]), TopicConfig{Replication: 2, MinISR: 1}},
+		{s.TopicConfig(s.Topics[0]), TopicConfig{Replication: 3, MinISR: 2, Acks: -1}},
+		{s.TopicConfig(s.Topics[1]), TopicConfig{Replication: 2, MinISR: 1, Acks: -1}},
 		{s.RoundTrip("a", "c"), 80 * time.Millisecond},
 		{s.RoundTrip("c", "b"), 2 * time.Millisecond},
 		{s.RoundTrip("b", "b"), time.Duration(0)},
@@ -83,6 +83,11 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		{"only: [100]", "only: [1]", "line 6: controller-only: node 1 is not a voter"},
 		{"[c, a]", "[c]", "line 8: between: want two"},
 		{"2ms", "2", `line 9: rtt: got "2", want a duration from 0s to 200ms`},
+		{"partitions: 3", "partitions: 3, acks: 2", "line 11: acks: got"},
+		{"zone: b}", "applications: yes}", "line 15: applications: got"},
+		{"duration: 10s", "duration: 10m, record-bytes: 16000", "line 15: load: 30000 records in all"},
+		{"action: kill", "action: kill\n    peers: [1]", "line 20: peers: applies only to cut"},
+		{"action: kill", "action: cut\n    peers: [2]", "line 20: peers: a link needs two"},
 		{"partitions: 3", "partition: 3", "line 11: partition: unknown key"},
 		{"partitions: 3", "partitions: 3, replication.factor: 4", "line 11: replication.factor: got"},
 		{"partitions: 3", "partitions: 499", "line 12: clicks: the topics have more than 500"},
@@ -121,8 +126,22 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		if s.Voters < 1 || s.brokers() < 1 || len(s.Nodes) > MaxNodes || s.Partitions() < 1 || s.Partitions() > MaxPartitions {
+		if s.Voters < 1 || len(s.Brokers()) < 1 || len(s.Nodes) > MaxNodes || s.Partitions() < 1 || s.Partitions() > MaxPartitions {
 			t.Fatalf("accepted %+v", s)
+		}
+		again, err := ParseLayout([]byte(s.FormatLayout()))
+		if err != nil {
+			t.Fatalf("%v:\n%s", err, s.FormatLayout())
+		}
+		describe := func(s *Scenario) []any {
+			parts := []any{s.Nodes, s.Voters, s.latencies, s.Settings.format()}
+			for _, topic := range s.Topics {
+				parts = append(parts, topic.Name, topic.Partitions, topic.Replicas, s.TopicConfig(topic))
+			}
+			return parts
+		}
+		if !reflect.DeepEqual(describe(again), describe(s)) {
+			t.Fatalf("formatting changed %v to %v", describe(s), describe(again))
 		}
 		for _, e := range s.Events {
 			if len(s.IDs(e.Nodes)) == 0 || e.At+e.For > s.Load.Duration {

@@ -15,12 +15,16 @@ const (
 	// MaxReportRecords is for pawlsim report, whose timeline holds every message.
 	MaxReportRecords = 20_000
 
+	// maxLayoutPartitions is the limit of ParseLayout.
+	maxLayoutPartitions = 1_000_000
+
 	maxVoters    = 7
 	maxEvents    = 100
 	maxRecords   = 150_000
 	maxDuration  = 10 * time.Minute
 	maxRoundTrip = 200 * time.Millisecond
 	maxDiskDelay = 5 * time.Second
+	maxLoadBytes = 256 << 20
 )
 
 // Scenario is a valid scenario. Its parts refer to nodes by their indexes in Nodes.
@@ -53,11 +57,23 @@ type Topic struct {
 	Settings Settings
 }
 
-// Load describes the producer.
+// Load describes the clients.
 type Load struct {
 	Duration time.Duration
 	Rate     int    // records per second and partition
 	Zone     string // empty if the producer is outside all zones
+	// RecordBytes is the size of a record, and Backoff the pause before a retry or a repeated lookup. Either may be 0 for
+	// the simulator's default.
+	RecordBytes int
+	Backoff     time.Duration
+	// Burst is how many further records each partition gets just before an event, so that writes are in flight.
+	Burst int
+	// Settle, unless it is 0, ends the load once the last event is that long ago and no client waits.
+	Settle time.Duration
+	// Applications adds a consumer group and a transactional producer for each broker.
+	Applications bool
+	// IdleGroups is the number of groups that have committed offsets, and no members.
+	IdleGroups int
 }
 
 // Action is what an event does to its nodes.
@@ -72,7 +88,13 @@ const (
 	SlowDisk       Action = "slow-disk"
 	RollingRestart Action = "rolling-restart"
 	Drain          Action = "drain"
+	Pause          Action = "pause"
+	Cut            Action = "cut"
+	DropLarge      Action = "drop-large"
 )
+
+// OnLinks reports whether the action affects the links between an event's nodes and its peers.
+func (a Action) OnLinks() bool { return a == Cut || a == DropLarge }
 
 // Event is one entry of the timeline.
 type Event struct {
@@ -81,6 +103,7 @@ type Event struct {
 	Action Action
 	Nodes  []int
 	Zone   string // set if the file selects Nodes by their zone
+	Peers  []int  // the other ends of the links, if the action is on links
 	// For is how long the event lasts, or 0 until the load ends. In a rolling restart it is each node's downtime.
 	For   time.Duration
 	Delay time.Duration // added to each sync by SlowDisk
@@ -129,7 +152,16 @@ func (s *Scenario) Partitions() (n int) {
 
 // Records counts the records of the whole load.
 func (s *Scenario) Records() int64 {
-	return int64(s.Partitions()*s.Load.Rate) * s.Load.Duration.Milliseconds() / 1000
+	steady := int64(s.Partitions()*s.Load.Rate) * s.Load.Duration.Milliseconds() / 1000
+	return steady + int64(s.Partitions()*s.Load.Burst*len(s.EventTimes()))
+}
+
+// EventTimes returns the distinct times at which events begin.
+func (s *Scenario) EventTimes() (times []time.Duration) {
+	for _, e := range s.Events {
+		times = append(times, e.At)
+	}
+	return slices.Compact(times)
 }
 
 // IDs returns the ids that the file gives to some nodes.
@@ -140,8 +172,26 @@ func (s *Scenario) IDs(nodes []int) (ids []int) {
 	return ids
 }
 
-func (s *Scenario) brokers() int {
-	return len(s.nodesWhere(func(n Node) bool { return !n.ControllerOnly }))
+// Brokers returns the nodes that can hold replicas.
+func (s *Scenario) Brokers() []int {
+	return s.nodesWhere(func(n Node) bool { return !n.ControllerOnly })
+}
+
+// Spread places one partition on each broker as its leader. The followers are the next brokers, in other zones if possible.
+func (s *Scenario) Spread(replication int) (partitions [][]int) {
+	brokers := s.Brokers()
+	for i := range brokers {
+		var firstOfZone, others []int
+		for _, node := range slices.Concat(brokers[i:], brokers[:i]) {
+			if slices.ContainsFunc(firstOfZone, func(n int) bool { return s.Nodes[n].Zone == s.Nodes[node].Zone }) {
+				others = append(others, node)
+			} else {
+				firstOfZone = append(firstOfZone, node)
+			}
+		}
+		partitions = append(partitions, append(firstOfZone, others...)[:replication])
+	}
+	return partitions
 }
 
 func (s *Scenario) nodesWhere(matches func(Node) bool) (nodes []int) {

@@ -16,11 +16,12 @@ const (
 	UncleanElection   = "unclean.leader.election.enable"
 	Flush             = "pawl.flush"
 	Commit            = "pawl.commit"
+	Acks              = "acks" // of the topic's producer
 )
 
 var (
 	topicSettings    = []string{ReplicationFactor, MinISR, UncleanElection, Flush, Commit}
-	producerSettings = []string{"acks", "enable.idempotence", "request.timeout.ms", "delivery.timeout.ms"}
+	producerSettings = []string{Acks, "enable.idempotence", "request.timeout.ms", "delivery.timeout.ms"}
 	clusterSettings  = []string{
 		"broker.session.timeout.ms", "pawl.session.min.timeout.ms", "controller.quorum.election.timeout.ms",
 		"replica.lag.time.max.ms", "leader.imbalance.check.interval.seconds",
@@ -55,6 +56,7 @@ type TopicConfig struct {
 	Replication, MinISR int
 	Unclean, Unsynced   bool
 	QuorumCommit        bool
+	Acks                int // -1 for all
 }
 
 // TopicConfig resolves a topic's settings. The zero Topic has the scenario's defaults.
@@ -63,26 +65,35 @@ func (s *Scenario) TopicConfig(t Topic) TopicConfig {
 	// A number that is set is valid, and any other is 0.
 	replication, _ := strconv.Atoi(settings.find(ReplicationFactor).Value)
 	minISR, _ := strconv.Atoi(settings.find(MinISR).Value)
+	acks, err := strconv.Atoi(settings.find(Acks).Value)
+	if err != nil { // all, or not set
+		acks = -1
+	}
 	if t.Replicas != nil {
 		replication = len(t.Replicas[0])
 	}
 	return TopicConfig{
-		Replication:  cmp.Or(replication, min(3, s.brokers())),
+		Replication:  cmp.Or(replication, min(3, len(s.Brokers()))),
 		MinISR:       cmp.Or(minISR, 1),
 		Unclean:      settings.find(UncleanElection).Value == "true",
 		Unsynced:     settings.find(Flush).Value == "os",
 		QuorumCommit: settings.find(Commit).Value == "quorum",
+		Acks:         acks,
 	}
 }
 
 // Set adds a setting that the file leaves open.
 func (s *Scenario) Set(name, value string) error { return s.add(Setting{Name: name, Value: value}) }
 
+// inherited reports whether some topic has no value of its own for a setting.
+func (s *Scenario) inherited(name string) bool {
+	return slices.ContainsFunc(s.Topics, func(t Topic) bool {
+		return t.Settings.find(name).Name == "" && (name != ReplicationFactor || t.Replicas == nil)
+	})
+}
+
 func (s *Scenario) add(setting Setting) error {
 	name := setting.Name
-	inherits := func(t Topic) bool {
-		return t.Settings.find(name).Name == "" && (name != ReplicationFactor || t.Replicas == nil)
-	}
 	switch earlier := s.Settings.find(name); {
 	case !slices.Contains(allSettings, name):
 		return fmt.Errorf("%q does not apply to a scenario; want one of %s", name, strings.Join(allSettings, ", "))
@@ -90,7 +101,7 @@ func (s *Scenario) add(setting Setting) error {
 		return fmt.Errorf("line %d sets %s too; remove one of them", earlier.line, name)
 	case earlier.Name != "":
 		return fmt.Errorf("%s is given twice", name)
-	case !slices.ContainsFunc(s.Topics, inherits):
+	case !s.inherited(name):
 		return fmt.Errorf("%s has no effect, because every topic has its own", name)
 	case len(s.Nodes) == 1 && slices.Contains(clusterSettings, name):
 		return fmt.Errorf("%s needs more than one node", name)
@@ -99,7 +110,7 @@ func (s *Scenario) add(setting Setting) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	all := append(s.Settings, setting)
-	if acks := all.find("acks").Value; (acks == "0" || acks == "1") && all.find("enable.idempotence").Value == "true" {
+	if acks := all.find(Acks).Value; (acks == "0" || acks == "1") && all.find("enable.idempotence").Value == "true" {
 		return errors.New("enable.idempotence=true needs acks=all")
 	}
 	s.Settings = all
@@ -111,7 +122,7 @@ func (s *Scenario) add(setting Setting) error {
 func (s *Scenario) checkValue(name, value string) (err error) {
 	minTimeoutMillis := max(300, int(s.NetworkTime().Milliseconds()))
 	switch name {
-	case "acks":
+	case Acks:
 		err = checkChoice(value, "all", "-1", "1", "0")
 	case "enable.idempotence", UncleanElection:
 		err = checkChoice(value, "true", "false")
@@ -120,7 +131,7 @@ func (s *Scenario) checkValue(name, value string) (err error) {
 	case Commit:
 		err = checkChoice(value, "isr", "quorum")
 	case ReplicationFactor:
-		_, err = parseNumber(value, 1, s.brokers())
+		_, err = parseNumber(value, 1, len(s.Brokers()))
 	case MinISR:
 		_, err = parseNumber(value, 1, MaxNodes)
 	case "leader.imbalance.check.interval.seconds":

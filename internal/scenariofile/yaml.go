@@ -157,6 +157,13 @@ func (v value) text() string {
 	return v.node.Value
 }
 
+func (v value) boolean() bool {
+	if v.given() {
+		v.check(checkChoice(v.text(), "true", "false"))
+	}
+	return v.text() == "true"
+}
+
 func (v value) number(least, most int) int {
 	if !v.given() {
 		return 0

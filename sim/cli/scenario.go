@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -38,7 +39,7 @@ func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
 		cfg, err := o.config(seed)
 		return plan.Plan{Seed: seed, Config: cfg, Checks: o.checks.Selection}, err
 	}
-	s, err := readScenario(o.scenario)
+	s, err := readScenario(o.scenario, scenariofile.Parse)
 	if err != nil {
 		return plan.Plan{}, fmt.Errorf("%w: %s: %w", errUsage, o.scenario, err)
 	}
@@ -52,7 +53,7 @@ func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
 	return plan.Plan{Seed: seed, Config: cfg, Scenario: s, Checks: o.checks.Selection}, err
 }
 
-func readScenario(name string) (*scenariofile.Scenario, error) {
+func readScenario(name string, parse func([]byte) (*scenariofile.Scenario, error)) (*scenariofile.Scenario, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -62,7 +63,7 @@ func readScenario(name string) (*scenariofile.Scenario, error) {
 	if err != nil {
 		return nil, err
 	}
-	return scenariofile.Parse(text)
+	return parse(text)
 }
 
 // scenarioConfig returns the baseline with a scenario's settings and sizes. Those may exceed the limits of the swarm.
@@ -77,6 +78,7 @@ func scenarioConfig(s *scenariofile.Scenario) (swarm.Config, error) {
 	cfg.Nodes, cfg.Voters = int64(len(s.Nodes)), int64(s.Voters)
 	cfg.Partitions = int64(s.Partitions())
 	cfg.Load.RecordsPerSecond = cfg.Partitions * int64(s.Load.Rate)
+	cfg.MaxRecord = cmp.Or(int64(s.Load.RecordBytes), cfg.MaxRecord)
 	defaults := s.TopicConfig(scenariofile.Topic{})
 	cfg.Replication, cfg.MinISR = int64(defaults.Replication), int64(defaults.MinISR)
 	if defaults.Unclean {

@@ -64,7 +64,13 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 			})
 		}
 	}
-	return slices.DeleteFunc([]film.Table{events, steps, partitions}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	applications := film.Table{Title: "Affected applications", Heading: []string{"application", "coordinator", "partition", "outages"}}
+	for _, a := range o.Applications {
+		if len(a.Outages) > 0 {
+			applications.Rows = append(applications.Rows, []string{string(a.Kind), fmt.Sprint(a.Coordinator), a.Partition, describeOutages(a.Outages)})
+		}
+	}
+	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications}, func(t film.Table) bool { return len(t.Rows) == 0 })
 }
 
 func worstFirst(partitions []measure.PartitionOutcome) []measure.PartitionOutcome {

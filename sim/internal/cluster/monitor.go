@@ -25,8 +25,11 @@ func (c *Cluster) monitored() bool {
 	return c.Config.Degradation.DemotionMillis > 0 || c.Kernel.Stream("health monitors").IntN(5) == 0
 }
 
-// monitorSettings lets alerts fire and resolve within a run.
-func monitorSettings() []metadata.Config {
+// monitorSettings lets alerts fire and resolve within a run. A scenario keeps pawl's defaults.
+func (c *Cluster) monitorSettings() []metadata.Config {
+	if c.Scenario != nil {
+		return nil
+	}
 	return []metadata.Config{Setting("pawl.monitor.interval.ms", 650), {Name: health.RulesSetting, Value: "*.for=1s,*.keep=1s"}}
 }
 

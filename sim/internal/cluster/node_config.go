@@ -71,7 +71,7 @@ func (c *Cluster) OffsetsRetention() time.Duration {
 func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	run := &c.Config
 	cfg := broker.DefaultConfig(m.NodeID(), c.ID)
-	settings := append(slices.Concat(monitorSettings(), c.Settings, m.journalSettings()),
+	settings := append(slices.Concat(c.monitorSettings(), c.Settings, m.journalSettings()),
 		Setting("log.segment.delete.delay.ms", run.FreeMillis),
 		metadata.Config{Name: "compression.type", Value: run.CompressionType()},
 		Setting("group.consumer.assignment.interval.ms", run.Clients.AssignmentMillis),

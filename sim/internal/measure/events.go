@@ -48,10 +48,26 @@ func startEvents(c *cluster.Cluster, admin *kafka.Cluster) *eventRunner {
 		} else if len(e.Nodes) > 1 {
 			target = strings.Replace(target, "node", "nodes", 1)
 		}
+		if e.Action.OnLinks() && len(e.Peers) < len(c.Machines) {
+			target += " to " + strings.Trim(fmt.Sprint(c.Scenario.IDs(e.Peers)), "[]")
+		}
 		r.outcomes = append(r.outcomes, EventOutcome{Line: e.Line, Description: string(e.Action) + " " + target, Start: e.At})
 		r.after(e.At, func() { r.begin(i, e) })
 	}
 	return r
+}
+
+// lastChange returns the time of the load at which the last event begins or ends.
+func (r *eventRunner) lastChange() (last time.Duration) {
+	for i, e := range r.Scenario.Events {
+		o := r.outcomes[i]
+		endsByItself := e.Action == scenariofile.RollingRestart || e.Action == scenariofile.Drain
+		if endsByItself && o.End == 0 && o.Rejected == "" {
+			return r.Scenario.Load.Duration
+		}
+		last = max(last, e.At+e.For, o.End)
+	}
+	return last
 }
 
 // after calls f after a delay, unless the load has ended by then.
@@ -112,6 +128,16 @@ func (r *eventRunner) impair(e scenariofile.Event) (undos []func()) {
 				m.DiskDelayedUntil = max(m.DiskDelayedUntil, r.Kernel.Now().Add(m.CommitDelay)) // a sync in progress stays slow
 				m.CommitDelay -= e.Delay
 			})
+		case scenariofile.Pause:
+			if m.Node != nil {
+				m.Pause(max(m.PausedUntil, r.Kernel.Now().Add(cmp.Or(e.For, r.Scenario.Load.Duration))))
+			}
+		case scenariofile.Cut:
+			r.forLinks(m, e.Peers, r.Net.Block)
+			undos = append(undos, func() { r.forLinks(m, e.Peers, r.Net.Unblock) })
+		case scenariofile.DropLarge:
+			r.forLinks(m, e.Peers, r.Net.DropLargePackets)
+			undos = append(undos, func() { r.forLinks(m, e.Peers, r.Net.PassLargePackets) })
 		case scenariofile.PowerOff:
 			undos = append(undos, r.holdDown(m, m.PowerOff))
 		case scenariofile.Kill:
@@ -121,6 +147,16 @@ func (r *eventRunner) impair(e scenariofile.Event) (undos []func()) {
 		}
 	}
 	return undos
+}
+
+// forLinks changes both directions of the links between a machine and its peers.
+func (r *eventRunner) forLinks(m *cluster.Machine, peers []int, change func(from, to simnet.Host)) {
+	for _, peer := range peers {
+		if other := r.Machines[peer]; other != m {
+			change(m.Host(), other.Host())
+			change(other.Host(), m.Host())
+		}
+	}
 }
 
 func (r *eventRunner) holdDown(m *cluster.Machine, endProcess func()) (release func()) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -25,10 +26,11 @@ import (
 
 // The numbers of the clients' connections, which name them in traces and select their random streams.
 const (
-	adminConnections    = 20_000
-	producerConnections = 20_001
-	memberConnections   = 20_002
-	senderConnections   = 21_000
+	adminConnections       = 20_000
+	producerConnections    = 20_001
+	memberConnections      = 20_002
+	senderConnections      = 21_000
+	applicationConnections = 22_000
 )
 
 // run is one measured run.
@@ -40,15 +42,22 @@ type run struct {
 	producer   *producer
 	group      *group // nil without consumers
 
-	// These are nil without a scenario.
-	events    *eventRunner
-	obstacles *obstacleHistory
+	// These are zero without a scenario.
+	load         scenariofile.Load
+	applications []*application
+	recovery     recovery
+	events       *eventRunner
+	obstacles    *obstacleHistory
 }
 
 // Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
 // called before each event under load and may request faults.
 func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) *Measurements {
 	r := &run{Cluster: c, partitions: partitionsOf(c)}
+	if c.Scenario != nil {
+		r.load = c.Scenario.Load
+	}
+	defer r.haltApplications()
 	if !r.setUp() {
 		return nil
 	}
@@ -64,14 +73,18 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	r.group.startRestarts(duration)
 	if c.Scenario != nil {
 		r.events, r.obstacles = startEvents(c, r.admin.Conns), watchObstacles(r.producer)
+		for _, at := range c.Scenario.EventTimes() {
+			r.producer.burstBefore(at, r.load.Burst)
+		}
 	}
 	r.RunUntil(duration, func() bool {
 		if visit != nil {
 			faults.Request(visit(c.Kernel.Next()))
 		}
 		r.group.sample()
-		return false
+		return c.Scenario != nil && r.recovery.sample(r)
 	})
+	r.haltApplications()
 	cost := r.costSince(costBefore)
 	faults.Stop()
 	if c.Scenario != nil {
@@ -130,7 +143,10 @@ func (r *run) setUp() bool {
 	for _, t := range topicsOf(r.Cluster) {
 		r.createTopic(t)
 	}
+	r.createInternalTopics()
 	r.AwaitConvergence()
+	r.commitIdleGroups()
+	r.startApplications()
 	r.producer = newProducer(r)
 	if !r.Await("the producer did not start in time", r.producer.ready) {
 		return false
@@ -144,7 +160,9 @@ func (r *run) setUp() bool {
 
 // connect returns new connections to every node.
 func (r *run) connect(number int, timeout time.Duration) *kafka.Cluster {
-	return driver.Connect(r.Cluster, number, r.ClientHost(0), timeout)
+	conns := driver.Connect(r.Cluster, number, r.ClientHost(0), timeout)
+	conns.LookupBackoff = r.load.Backoff
+	return conns
 }
 
 // retry repeats an attempt, which must succeed within HealLimit.

@@ -24,6 +24,12 @@ type Outcome struct {
 	Partitions    []PartitionOutcome `json:"partitions"`
 	// OperatorSteps is empty if the cluster recovered by itself.
 	OperatorSteps []cluster.OperatorStep `json:"operator_steps,omitempty"`
+	// Controller is the id of the active controller when the load began.
+	Controller int `json:"controller"`
+	// Elections counts the new leaders of Partitions, and ControllerElections the changes of controller.
+	Elections           int                  `json:"elections"`
+	ControllerElections int                  `json:"controller_elections"`
+	Applications        []ApplicationOutcome `json:"applications,omitempty"`
 }
 
 // PartitionOutcome describes one partition. Its counts are defined as in Measurements.
@@ -31,6 +37,7 @@ type PartitionOutcome struct {
 	Topic        string        `json:"topic"`
 	Partition    int32         `json:"partition"`
 	Replicas     []int         `json:"replicas"` // when the load began, by the ids of the file
+	Acks         int           `json:"acks"`     // -1 for all
 	Offered      int           `json:"offered"`
 	Acknowledged int           `json:"acknowledged"`
 	Lost         int           `json:"lost"`
@@ -63,27 +70,30 @@ func watchObstacles(p *producer) *obstacleHistory {
 	p.repeatUntil(p.LoadStart.Add(p.Scenario.Load.Duration), sampleInterval, func() {
 		for i, s := range p.senders {
 			state, _ := cluster.FindPartition(h.Check.Newest(), s.partition.Partition)
-			h.samples[i] = append(h.samples[i], h.obstacle(state))
+			h.samples[i] = append(h.samples[i], h.obstacle(state, s.partition.Acks == -1))
 		}
 	})
 	return h
 }
 
 // obstacle returns the most fundamental reason why a partition may not acknowledge records now, or "".
-func (h *obstacleHistory) obstacle(p *metadata.Partition) string {
+func (h *obstacleHistory) obstacle(p *metadata.Partition, acksAll bool) string {
 	reaches := func(from simnet.Host, to metadata.NodeID) bool {
-		return h.Machine(to).Node != nil && !h.Net.Blocked(from, h.Machine(to).Host())
+		return h.Machine(to).Node != nil && !h.Machine(to).Paused() && !h.Net.Blocked(from, h.Machine(to).Host())
+	}
+	hasFaultyLink := func(follower metadata.NodeID) bool {
+		return h.Net.DisturbedUntil(h.Machine(p.Leader).Host(), h.Machine(follower).Host()) >= h.Kernel.Now()
 	}
 	producer := h.ClientHost(0)
 	running := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return h.Machine(n).Node == nil })
 	switch {
 	case len(running) == 0:
 		return "all replicas are down"
-	case h.Config.Acks == -1 && len(running) < h.Check.Newest().EffectiveMinISR(p):
+	case acksAll && len(running) < h.Check.Newest().EffectiveMinISR(p):
 		return "fewer than min.insync.replicas are up"
 	case !slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return reaches(producer, n) }):
 		return "the producer reaches no replica"
-	case len(h.Machines) > 1 && h.Controller() == nil:
+	case len(h.Machines) > 1 && (h.Controller() == nil || h.Controller().Paused()):
 		return "no active controller"
 	case p.Leader == metadata.NoNode:
 		return "no eligible leader"
@@ -91,12 +101,14 @@ func (h *obstacleHistory) obstacle(p *metadata.Partition) string {
 		return "the leader is down"
 	case !reaches(producer, p.Leader):
 		return "the producer cannot reach the leader"
-	case h.Config.Acks == -1 && len(p.ISR) < h.Check.Newest().EffectiveMinISR(p):
+	case acksAll && len(p.ISR) < h.Check.Newest().EffectiveMinISR(p):
 		return "the ISR is below min.insync.replicas"
-	case h.Config.Acks == -1 && slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return !reaches(h.Machine(p.Leader).Host(), n) }):
+	case acksAll && slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return !reaches(h.Machine(p.Leader).Host(), n) }):
 		return "an in-sync follower is unreachable"
 	case slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return h.Machine(n).CommitDelay > 0 }):
 		return "an in-sync replica has a slow disk"
+	case slices.ContainsFunc(p.ISR, hasFaultyLink):
+		return "a link between the replicas drops packets"
 	}
 	return ""
 }
@@ -114,10 +126,17 @@ func (h *obstacleHistory) cause(partition int, o Outage) string {
 
 // outcome summarizes a scenario's run. copies says how often the topics hold each offered record.
 func (r *run) outcome(copies []int) *Outcome {
-	out := &Outcome{Threshold: max(AvailableWithin, r.Scenario.NetworkTime()), Events: r.events.outcomes}
+	out := &Outcome{Threshold: r.threshold(), Events: r.events.outcomes}
 	out.OperatorSteps = r.OperatorSteps
+	if c := r.recovery.controllers; len(c) > 0 {
+		out.Controller, out.ControllerElections = r.Scenario.Nodes[c[0]].ID, len(c)-1
+	}
+	out.Elections = r.leaders.elections
+	for _, a := range r.applications {
+		out.Applications = append(out.Applications, a.result)
+	}
 	for index, name := range r.partitions {
-		p := PartitionOutcome{Topic: name.Topic, Partition: name.Index}
+		p := PartitionOutcome{Topic: name.Topic, Partition: name.Index, Acks: name.Acks}
 		initial, _ := cluster.FindPartition(r.obstacles.initial, name.Partition)
 		for _, node := range initial.Replicas {
 			p.Replicas = append(p.Replicas, r.Scenario.Nodes[node-1].ID)

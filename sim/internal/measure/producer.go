@@ -24,6 +24,8 @@ const (
 	lookupPoll = 10 * time.Millisecond
 	// metadataAge is how often a producer with acks=0 looks up the leaders, since it gets no errors.
 	metadataAge = time.Second
+	// burstInterval is the time between a partition's records in a burst. It is shorter than a commit.
+	burstInterval = time.Millisecond
 )
 
 // offeredRecord is the history of one record. Its index in producer.records is its value.
@@ -44,6 +46,7 @@ type producer struct {
 	*cluster.Cluster
 	records []offeredRecord
 	senders []*sender // by partition
+	backoff time.Duration
 }
 
 // sender sends the records of one partition.
@@ -61,7 +64,7 @@ type sender struct {
 }
 
 func newProducer(r *run) *producer {
-	p := &producer{Cluster: r.Cluster}
+	p := &producer{Cluster: r.Cluster, backoff: cmp.Or(r.load.Backoff, retryBackoff)}
 	timeout := cluster.Millis(r.Config.PatienceMillis)
 	conns := r.connect(producerConnections, timeout)
 	for i, partition := range r.partitions {
@@ -90,9 +93,10 @@ func (p *producer) idle() bool {
 func (p *producer) start(duration time.Duration) {
 	end := p.Kernel.Now().Add(duration)
 	p.repeatUntil(end, time.Second/time.Duration(p.Config.Load.RecordsPerSecond), p.offer)
-	if p.Config.Acks == 0 && len(p.Machines) > 1 {
+	unacknowledged := slices.DeleteFunc(slices.Clone(p.senders), func(s *sender) bool { return s.partition.Acks != 0 })
+	if len(unacknowledged) > 0 && len(p.Machines) > 1 {
 		p.repeatUntil(end, metadataAge, func() {
-			for _, s := range p.senders {
+			for _, s := range unacknowledged {
 				// On shared connections, one lookup refreshes the leaders of the whole topic.
 				if s.index == 0 || s.conns != p.senders[0].conns {
 					s.conns.LookUpLeader(s.partition.Partition)
@@ -102,11 +106,32 @@ func (p *producer) start(duration time.Duration) {
 	}
 }
 
-// repeatUntil calls f now and after each interval, until end.
+// burstBefore offers further records to each partition, the last of them just before a time of the load.
+func (p *producer) burstBefore(at time.Duration, records int) {
+	for i := range records {
+		schedule.After(p.Kernel, max(0, at-time.Duration(i+1)*burstInterval), func() {
+			for range p.senders {
+				p.offer()
+			}
+		})
+	}
+}
+
+// longestWait returns the age of the oldest record in flight.
+func (p *producer) longestWait() (longest time.Duration) {
+	for _, s := range p.senders {
+		if len(s.inFlight) > 0 {
+			longest = max(longest, p.Kernel.Now().Sub(p.records[s.inFlight[0]].offeredAt))
+		}
+	}
+	return longest
+}
+
+// repeatUntil calls f now and after each interval, until end or the end of the load.
 func (p *producer) repeatUntil(end clock.Instant, interval time.Duration, f func()) {
 	var tick func()
 	tick = func() {
-		if p.Kernel.Now() < end {
+		if p.Kernel.Now() < end && !p.FaultsEnded {
 			f()
 			schedule.After(p.Kernel, interval, tick)
 		}
@@ -144,7 +169,7 @@ func (s *sender) expired(index int) bool {
 	return s.Kernel.Now().Sub(s.records[index].offeredAt) > timeout
 }
 
-func (s *sender) needsIdentity() bool { return s.Config.Load.Idempotent > 0 && s.identity == nil }
+func (s *sender) needsIdentity() bool { return s.partition.idempotent(s.Cluster) && s.identity == nil }
 
 // attempt sends the batch once it has a producer id and a leader. Without a batch it only gets those.
 func (s *sender) attempt() {
@@ -158,7 +183,7 @@ func (s *sender) attempt() {
 	case node < 0:
 		s.conns.LookUpLeader(s.partition.Partition)
 		if len(s.inFlight) > 0 {
-			schedule.After(s.Kernel, lookupPoll, s.attempt)
+			schedule.After(s.Kernel, max(lookupPoll, s.conns.LookupBackoff/4), s.attempt)
 		}
 	case len(s.inFlight) > 0:
 		s.produce(node)
@@ -169,7 +194,7 @@ func (s *sender) initProducerID() {
 	s.conns.Send(kafka.InitProducerIDRequest(), func(resp kmsg.Response, _ error) {
 		r, ok := resp.(*kmsg.InitProducerIDResponse)
 		if !ok || r.ErrorCode != 0 {
-			schedule.After(s.Kernel, retryBackoff, s.attempt)
+			schedule.After(s.Kernel, s.backoff, s.attempt)
 			return
 		}
 		s.identity = &record.Producer{ID: record.ProducerID(r.ProducerID), Epoch: record.ProducerEpoch(r.ProducerEpoch)}
@@ -188,12 +213,12 @@ func (s *sender) produce(node int) {
 	}
 	// The broker's timeout is half the client's, so that its response normally arrives first.
 	req := kafka.ProduceRequest(s.partition.Partition, s.batch, s.conns.Timeout/2)
-	req.Acks = int16(s.Config.Acks)
+	req.Acks = int16(s.partition.Acks)
 	sentAt := s.Kernel.Now()
 	s.conns.SendToLeader(s.partition.Partition, nil, req, func(resp kmsg.Response, err error) {
 		switch {
 		case err != nil:
-			schedule.After(s.Kernel, retryBackoff, s.attempt)
+			schedule.After(s.Kernel, s.backoff, s.attempt)
 		case resp == nil: // acks=0
 			s.acknowledge(node, sentAt)
 		default:
@@ -206,7 +231,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	p := s.partition.Partition
 	switch got.ErrorCode {
 	case 0:
-		if s.Config.Acks == int64(workloads.AcksAll) {
+		if s.partition.Acks == int(workloads.AcksAll) {
 			s.Check.Acked(p, record.Offset(got.BaseOffset), s.batch)
 		}
 		s.acknowledge(node, sentAt)
@@ -220,7 +245,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	default:
 		s.conns.InvalidateLeader(p)
 	}
-	schedule.After(s.Kernel, retryBackoff, s.attempt)
+	schedule.After(s.Kernel, s.backoff, s.attempt)
 }
 
 func (s *sender) acknowledge(node int, sentAt clock.Instant) {

@@ -26,6 +26,10 @@ type partition struct {
 	scenariofile.TopicConfig
 }
 
+func (p partition) idempotent(c *cluster.Cluster) bool {
+	return c.Config.Load.Idempotent > 0 && p.Acks == -1
+}
+
 // topicsOf returns a scenario's topics, or else the main topic with its leaders spread evenly over the brokers.
 func topicsOf(c *cluster.Cluster) (topics []topic) {
 	if s := c.Scenario; s != nil {
@@ -43,6 +47,7 @@ func topicsOf(c *cluster.Cluster) (topics []topic) {
 	}
 	return []topic{{t, scenariofile.TopicConfig{
 		MinISR: int(cfg.MinISR), Unclean: cfg.Load.Unclean > 0, Unsynced: cfg.Load.Unsynced > 0, QuorumCommit: cfg.Commit != swarm.ISRCommit,
+		Acks: int(cfg.Acks),
 	}}}
 }
 
@@ -79,8 +84,13 @@ func (r *run) createTopic(t topic) {
 	if cfg.Cleanup.FlushMessages > 0 {
 		created.Configs["flush.messages"] = fmt.Sprint(cfg.Cleanup.FlushMessages)
 	}
-	req := created.Request()
-	for index, nodes := range t.Replicas {
+	r.create(created, t.Replicas)
+}
+
+// create creates a topic, whose partitions the controller places if replicas is nil.
+func (r *run) create(t kafka.NewTopic, replicas [][]int) {
+	req := t.Request()
+	for index, nodes := range replicas {
 		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(index)}
 		for _, node := range nodes {
 			assignment.Replicas = append(assignment.Replicas, int32(r.Machines[node].NodeID()))

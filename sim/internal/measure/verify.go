@@ -57,7 +57,7 @@ func (r *run) countCopies(index int, next record.Offset, data []byte, copies []i
 		if err == nil && (b.BaseOffset() != next || !r.Check.Served(r.partitions[index].Partition, b)) {
 			err = kafka.ErrWrongBatch
 		}
-		if err == nil {
+		if err == nil && !b.Transactional() { // the applications' records are not counted
 			err = r.countBatch(index, b, copies)
 		}
 		if err != nil {
@@ -95,8 +95,8 @@ func (r *run) checkRecords(copies []int) {
 		switch {
 		case rec.acked && copies[i] == 0 && !r.mayLose(&rec):
 			r.Check.Violate("a measured run loses only what its settings permit", "%s lacks record %d, which n%d acknowledged at %v with acks=%d",
-				r.partitions[rec.partition].Partition, i, rec.ackedBy+1, time.Duration(rec.ackedAt), r.Config.Acks)
-		case copies[i] > 1 && r.Config.Load.Idempotent > 0 && !r.partitions[rec.partition].mayLoseCommitted(r.Cluster):
+				r.partitions[rec.partition].Partition, i, rec.ackedBy+1, time.Duration(rec.ackedAt), r.partitions[rec.partition].Acks)
+		case copies[i] > 1 && r.partitions[rec.partition].idempotent(r.Cluster) && !r.partitions[rec.partition].mayLoseCommitted(r.Cluster):
 			r.Check.Violate("a measured run duplicates only what its settings permit", "%s has %d copies of record %d of an idempotent producer",
 				r.partitions[rec.partition].Partition, copies[i], i)
 		}
@@ -105,9 +105,10 @@ func (r *run) checkRecords(copies []int) {
 
 // mayLose reports whether docs/applications/guarantees.md allows the loss of an acknowledged record.
 func (r *run) mayLose(rec *offeredRecord) bool {
-	failedOver := r.Config.Acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
-	leaderLostDisk := r.Config.Acks == 1 && r.Config.Destroys()
-	return r.Config.Acks == 0 || failedOver || leaderLostDisk || r.partitions[rec.partition].mayLoseCommitted(r.Cluster)
+	acks := r.partitions[rec.partition].Acks
+	failedOver := acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
+	leaderLostDisk := acks == 1 && r.Config.Destroys()
+	return acks == 0 || failedOver || leaderLostDisk || r.partitions[rec.partition].mayLoseCommitted(r.Cluster)
 }
 
 // mayLoseCommitted reports whether the run has had an event that may lose committed records under its settings.
@@ -127,6 +128,8 @@ type leaderHistory struct {
 	// ledUntil says, by partition and node index, when the node last was the leader. It is clock.Never for
 	// the current leader.
 	ledUntil [][]clock.Instant
+	// elections counts how often a node has become the leader of a partition under load.
+	elections int
 }
 
 func watchLeaders(c *cluster.Cluster) *leaderHistory {
@@ -144,9 +147,13 @@ func (h *leaderHistory) ImageChanged(*cluster.Machine) {
 	for index, until := range h.ledUntil {
 		p, _ := cluster.FindPartition(image, h.partitions[index].Partition)
 		for node := range until {
+			led := until[node] == clock.Never
 			until[node] = min(until[node], h.cluster.Kernel.Now()) // changes only the previous leader's entry
 			if p != nil && p.Leader == metadata.NodeID(node+1) {
 				until[node] = clock.Never
+				if !led && h.cluster.FaultsActive {
+					h.elections++
+				}
 			}
 		}
 	}

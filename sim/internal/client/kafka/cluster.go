@@ -25,6 +25,9 @@ type Cluster struct {
 	Name    string
 	Timeout time.Duration
 	Violate func(what string) // reports a protocol violation
+	// LookupBackoff is the least pause before a lookup that found no leader is repeated. If it is set, Send also avoids
+	// the nodes whose connections have failed recently, as real clients do, so that an outage depends less on luck.
+	LookupBackoff time.Duration
 
 	sessions       []*Session // by node
 	defaultNode    int        // the node for requests that any node can handle
@@ -114,6 +117,13 @@ func (c *Cluster) SetDefaultNode(node int) { c.defaultNode = node }
 
 // Send sends a request to any node. The callback is never called from within Send.
 func (c *Cluster) Send(req kmsg.Request, callback Callback) {
+	if c.LookupBackoff > 0 {
+		for i, s := range c.sessions {
+			if c.sessions[c.defaultNode].avoidUntil > max(s.avoidUntil, c.k.Now()) {
+				c.defaultNode = i
+			}
+		}
+	}
 	node := c.defaultNode
 	c.sessions[node].Send(req, func(resp kmsg.Response, err error) {
 		nodes := len(c.sessions)
@@ -310,7 +320,7 @@ func (c *Cluster) dispatch() {
 	c.expireLookups()
 	if len(c.awaitingLeader) > 0 {
 		c.defaultNode = c.rng.IntN(len(c.sessions))
-		c.scheduleRefresh(kernel.Between(c.rng, 5*time.Millisecond, 60*time.Millisecond))
+		c.scheduleRefresh(max(c.LookupBackoff, kernel.Between(c.rng, 5*time.Millisecond, 60*time.Millisecond)))
 	}
 }
 

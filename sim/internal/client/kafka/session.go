@@ -57,6 +57,7 @@ type Session struct {
 
 	state             connState
 	conn              simnet.ConnID
+	avoidUntil        clock.Instant          // see Cluster.LookupBackoff
 	offeredVersions   map[int16]versionRange // by API key
 	requiredVersions  map[int16]versionRange // by API key; see Cluster.Require
 	chosenVersions    map[int16]int16        // by API key, for this connection
@@ -95,6 +96,8 @@ const (
 	sizePrefixBytes    = 4
 	correlationIDBytes = 4
 )
+
+const avoidFailedNodeFor = 10 * time.Second
 
 type versionRange struct{ min, max int16 }
 
@@ -254,6 +257,7 @@ func (s *Session) handleDisconnect() {
 	}
 	s.state = backingOff
 	s.conn = 0
+	s.avoidUntil = s.k.Now().Add(avoidFailedNodeFor)
 	s.k.After(kernel.Between(s.rng, 5*time.Millisecond, 100*time.Millisecond), s, eventDialOrFlush, 0)
 	for _, p := range inFlight {
 		if s.requests[p.id] == p {

@@ -1,0 +1,67 @@
+package scenariofile
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Zones returns the names of the zones, sorted.
+func (s *Scenario) Zones() (zones []string) {
+	for _, n := range s.Nodes {
+		zones = append(zones, n.Zone)
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
+}
+
+// NodesIn returns the nodes of a zone.
+func (s *Scenario) NodesIn(zone string) []int {
+	return s.nodesWhere(func(n Node) bool { return n.Zone == zone })
+}
+
+// List formats some nodes as the file lists them.
+func (s *Scenario) List(nodes []int) string {
+	return strings.ReplaceAll(fmt.Sprint(s.IDs(nodes)), " ", ", ")
+}
+
+// FormatLayout returns the scenario as a file without the load and the events.
+func (s *Scenario) FormatLayout() string {
+	var b strings.Builder
+	b.WriteString("zones:\n")
+	for _, zone := range s.Zones() {
+		fmt.Fprintf(&b, "  %q: %s\n", zone, s.List(s.NodesIn(zone)))
+	}
+	fmt.Fprintf(&b, "voters: %s\n", s.List(s.nodesWhere(func(Node) bool { return true })[:s.Voters]))
+	fmt.Fprintf(&b, "controller-only: %s\nlatency:\n", s.List(s.nodesWhere(func(n Node) bool { return n.ControllerOnly })))
+	for _, l := range s.latencies {
+		fmt.Fprintf(&b, "  - rtt: %v\n", l.roundTrip)
+		if l.zones[0] != "" {
+			fmt.Fprintf(&b, "    between: [%q, %q]\n", l.zones[0], l.zones[1])
+		}
+	}
+	b.WriteString("topics:\n")
+	for _, t := range s.Topics {
+		placement := fmt.Sprint("partitions: ", t.Partitions)
+		if t.Replicas != nil {
+			var lists []string
+			for _, nodes := range t.Replicas {
+				lists = append(lists, s.List(nodes))
+			}
+			placement = "replicas: [" + strings.Join(lists, ", ") + "]"
+		}
+		fmt.Fprintf(&b, "  %q: %s\n", t.Name, t.Settings.format(placement))
+	}
+	// A default that every topic overrides is an error in a file.
+	effective := slices.DeleteFunc(slices.Clone(s.Settings), func(setting Setting) bool { return !s.inherited(setting.Name) })
+	fmt.Fprintf(&b, "settings: %s\n", effective.format())
+	return b.String()
+}
+
+// format returns a mapping that has the settings after some other entries.
+func (list Settings) format(entries ...string) string {
+	for _, s := range list {
+		entries = append(entries, s.Name+": "+s.Value)
+	}
+	return "{" + strings.Join(entries, ", ") + "}"
+}
