@@ -53,7 +53,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.AddCommand(
 		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
-		compareCommand(), checksCommand(), exploreCommand(), aimCommand(),
+		compareCommand(), checksCommand(), exploreCommand(), aimCommand(), incidentsCommand(),
 	)
 
 	nameProgram(root)
@@ -87,8 +87,8 @@ func noArgs(cmd *cobra.Command, args []string) error {
 
 // protectInput rejects an output file that is the command's input. Only shrink may replace a plan, by a smaller one.
 func protectInput(cmd *cobra.Command, _ []string) error {
-	for _, input := range []string{"scenario", "bundle"} {
-		for _, output := range []string{"out", "trace"} {
+	for _, input := range []string{"scenario", "bundle", "accepted"} {
+		for _, output := range []string{"out", "trace", "report"} {
 			in, out := cmd.Flag(input), cmd.Flag(output)
 			if in != nil && out != nil && out.Changed && cmd.Name() != "shrink" && samefile.Is(in.Value.String(), out.Value.String()) {
 				return fmt.Errorf("%w: --%s %s would overwrite the %s", errUsage, output, out.Value, input)

@@ -34,40 +34,47 @@ func reportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s := p.Scenario; s != nil && s.Records() > scenariofile.MaxReportRecords {
-				return fmt.Errorf("%w: %s: the load has %d records, and a report shows at most %d; lower its rate or duration",
-					errUsage, o.scenario, s.Records(), scenariofile.MaxReportRecords)
-			}
-			var f film.Film // receives the timeline of the run
-			r, err := simulate(p, sim.Options{Film: &f})
-			if err != nil {
-				return err
-			}
-			if p.Config.Measured() {
-				addMeasurements(&f, &r)
-			}
-			f.Run.Command = fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
+			command := fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
 			if from.bundle != "" {
-				f.Run.Command = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
+				command = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
 			}
-			if out == "" {
-				return pages.Text(cmd.OutOrStdout(), &f)
-			}
-			page, err := os.Create(out)
-			if err != nil {
-				return fmt.Errorf("--out: %w", err)
-			}
-			if err := errors.Join(pages.HTML(page, &f), page.Close()); err != nil {
-				return err
-			}
-			fmt.Fprintf(cmd.ErrOrStderr(), "wrote the report of seed %d (%s) to %s\n", p.Seed, r.Verdict, out)
-			return nil
+			return writeReport(cmd, p, o.scenario, command, out)
 		},
 	}
 	from.addFlags(cmd, &o)
 	o.addScenarioFlag(cmd)
 	cmd.Flags().StringVar(&out, "out", "", "write an HTML report to this file")
 	return cmd
+}
+
+// writeReport runs a plan and writes its report to the file out, or else prints it. scenario names the plan's scenario, and
+// command repeats the run.
+func writeReport(cmd *cobra.Command, p plan.Plan, scenario, command, out string) error {
+	if s := p.Scenario; s != nil && s.Records() > scenariofile.MaxReportRecords {
+		return fmt.Errorf("%w: %s: the load has %d records, and a report shows at most %d; lower its rate or duration",
+			errUsage, scenario, s.Records(), scenariofile.MaxReportRecords)
+	}
+	var f film.Film // receives the timeline of the run
+	r, err := simulate(p, sim.Options{Film: &f})
+	if err != nil {
+		return err
+	}
+	if p.Config.Measured() {
+		addMeasurements(&f, &r)
+	}
+	f.Run.Command = command
+	if out == "" {
+		return pages.Text(cmd.OutOrStdout(), &f)
+	}
+	page, err := os.Create(out)
+	if err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+	if err := errors.Join(pages.HTML(page, &f), page.Close()); err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "wrote the report of seed %d (%s) to %s\n", p.Seed, r.Verdict, out)
+	return nil
 }
 
 // maxStoryEvents limits the runs that failureStory repeats, because a timeline takes memory for every event.

@@ -28,6 +28,14 @@ var stableLeader = extension.Checker{Name: "stable-leader", OptIn: true, New: fu
 	}}
 }}
 
+// TestMain lets pawlsim incidents start the test binary as its worker.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "work" {
+		os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr))
+	}
+	os.Exit(m.Run())
+}
+
 // With -artifacts the screenshots are kept.
 func TestReportsInABrowser(t *testing.T) {
 	dir := t.TempDir()
@@ -40,6 +48,13 @@ func TestReportsInABrowser(t *testing.T) {
 	write("readme.html", "--size", "full", "--seed", "7", "--nodes", "3")
 	write("seven.html", "--size", "full", "--seed", "2", "--nodes", "7", "--duration", "3s")
 	write("scenario.html", "--scenario", "../../docs/simulation/scenarios/zone-outage.yaml")
+	incidents := []string{
+		"incidents", "--scenario", "../../docs/simulation/scenarios/zone-outage.yaml", "--out", filepath.Join(dir, "incidents.html"),
+		"kill/zone-a", "slow-disk/node-1",
+	}
+	if status := cli.Main(incidents, t.Output(), t.Output()); status != 0 {
+		t.Fatalf("incidents: exit status %d", status)
+	}
 	if err := extension.Register(stableLeader); err != nil {
 		t.Fatal(err)
 	}

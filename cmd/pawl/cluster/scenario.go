@@ -40,11 +40,14 @@ loses power. Edit its events and latency, and run it in the simulator. The clust
 				return err
 			}
 			text := l.scenario()
-			if _, err := scenariofile.Parse([]byte(text)); err != nil {
+			if len(text) > scenariofile.MaxFileBytes {
+				return fmt.Errorf("the layout takes %d bytes, and a scenario at most %d; select some topics with --topic", len(text), scenariofile.MaxFileBytes)
+			}
+			if _, err := scenariofile.ParseLayout([]byte(text)); err != nil {
 				return fmt.Errorf("the cluster cannot be simulated: %w", err)
 			}
-			for _, assumption := range l.assumptions {
-				fmt.Fprintln(a.Err, "warning:", assumption)
+			for _, warning := range l.warnings {
+				fmt.Fprintln(a.Err, "warning:", warning)
 			}
 			return a.Print(map[string]string{"scenario": text}, func(w io.Writer) { fmt.Fprint(w, text) })
 		},
@@ -59,7 +62,7 @@ type layout struct {
 	voters, controllerOnly []int32
 	replicas               map[string][][]int32 // by topic and partition
 	settings               map[string][]string  // by topic: "name: value", unless that is a scenario's default
-	assumptions            []string             // about what the cluster does not report
+	warnings               []string             // such as what the cluster does not report
 }
 
 func fetchLayout(ctx context.Context, client *kgo.Client, topics []string) (layout, error) {
@@ -115,7 +118,8 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 	case partitions == 0:
 		return errors.New("the cluster has no topics to simulate")
 	case partitions > scenariofile.MaxPartitions:
-		return fmt.Errorf("the topics have %d partitions, and a scenario at most %d; select some with --topic", partitions, scenariofile.MaxPartitions)
+		l.warnings = append(l.warnings, fmt.Sprintf("the topics have %d partitions, and only pawlsim incidents takes more than %d; "+
+			"for the other commands, select some with --topic", partitions, scenariofile.MaxPartitions))
 	}
 	return nil
 }
@@ -177,10 +181,10 @@ func (l *layout) placeNodes(brokers []broker, q *quorum) error {
 		l.zones[zone] = append(l.zones[zone], id)
 	}
 	if rackless != nil {
-		l.assumptions = append(l.assumptions, "nodes "+yamlList(rackless)+" report no rack, so each has its own zone; move them to their real zones")
+		l.warnings = append(l.warnings, "nodes "+yamlList(rackless)+" report no rack, so each has its own zone; move them to their real zones")
 	}
 	if q == nil {
-		l.assumptions = append(l.assumptions, "the cluster does not describe its metadata quorum, so the voters are a guess")
+		l.warnings = append(l.warnings, "the cluster does not describe its metadata quorum, so the voters are a guess")
 	}
 	return nil
 }
@@ -188,8 +192,8 @@ func (l *layout) placeNodes(brokers []broker, q *quorum) error {
 // scenario formats the layout, with an outage of the first of the largest zones.
 func (l *layout) scenario() string {
 	var b strings.Builder
-	for _, assumption := range l.assumptions {
-		fmt.Fprintf(&b, "# warning: %s\n", assumption)
+	for _, warning := range l.warnings {
+		fmt.Fprintf(&b, "# warning: %s\n", warning)
 	}
 	b.WriteString("zones:\n")
 	largest := ""
@@ -213,7 +217,7 @@ func (l *layout) scenario() string {
 		}
 	}
 	const seconds = 20
-	fmt.Fprintf(&b, "load: {duration: %ds, rate: %d}\n", seconds, min(5, scenariofile.MaxReportRecords/seconds/partitions))
+	fmt.Fprintf(&b, "load: {duration: %ds, rate: %d}\n", seconds, max(1, min(5, scenariofile.MaxReportRecords/seconds/partitions)))
 	fmt.Fprintf(&b, "events:\n  - {at: 2s, action: power-off, zone: %q, for: 12s}\n", largest)
 	return b.String()
 }

@@ -14,9 +14,12 @@ func TestScenarioSelectsTopics(t *testing.T) {
 	if err := p.fake.CreateTopic("wide", scenariofile.MaxPartitions, nil); err != nil {
 		t.Fatal(err)
 	}
-	p.refused(1, "select some with --topic", "scenario")
+	code, out, warnings := p.run("scenario")
+	if _, err := scenariofile.ParseLayout([]byte(out)); code != cli.ExitOK || err != nil || !strings.Contains(warnings, "select some with --topic") {
+		t.Fatalf("exit %d, %v: %s", code, err, warnings)
+	}
 	p.refused(1, "topic absent", "scenario", "--topic", "absent")
-	code, out, warnings := p.run("scenario", "--topic", "orders")
+	code, out, warnings = p.run("scenario", "--topic", "orders")
 	s, err := scenariofile.Parse([]byte(out))
 	if code != cli.ExitOK || err != nil || len(s.Nodes) != 5 || s.Partitions() != 4 || !strings.Contains(warnings, "the voters are a guess") {
 		t.Fatalf("exit %d, %v:\n%s%s", code, err, out, warnings)

@@ -87,4 +87,13 @@ for (const width of [1280, 390]) {
     assert.equal(await checkLabels(page, 5), 0, "red must mean a violation");
     await screenshot(page, `scenario-${width}`);
   });
+
+  pageTest(`incidents at ${width} px`, "", async (page) => {
+    await page.setViewportSize({ width, height: 1000 });
+    await page.goto("incidents.html");
+    await see(page, "a partition has no replica elsewhere", ".alerts");
+    await screenshot(page, `incidents-${width}`);
+    await page.locator(".matrix .stuck a").click();
+    await see(page, "kill/zone-a/lasting", ".figures :target");
+  });
 }

@@ -1,0 +1,250 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
+	"github.com/pawlbroker/pawl/sim/plan"
+	pages "github.com/pawlbroker/pawl/sim/report"
+)
+
+// incidentFlags holds the flags of pawlsim incidents.
+type incidentFlags struct {
+	scenario, out, report, accepted     string
+	pairs, list, print, tighten, asJSON bool
+	seed                                uint64
+	jobs                                int
+	cpuLimit                            time.Duration
+}
+
+func incidentsCommand() *cobra.Command {
+	var c incidentFlags
+	cmd := &cobra.Command{
+		Use:   "incidents [NAME...]",
+		Short: "Measure what each ordinary incident costs, on built-in layouts or on your own",
+		Long: "Stop, kill, power off, pause, isolate or slow down nodes and zones, and break their links. For each\n" +
+			"incident, report how long producers, consumers and transactions stopped, and what was lost.\n" +
+			"A NAME selects one incident, or all that have its parts, as kill/controller does.\n" +
+			"The exit status is 1 if an incident breaks a check, does not finish, or is worse than --accepted.",
+		Example: "  pawlsim incidents --scenario cluster.yaml --out incidents.html\n" +
+			"  pawlsim incidents three-isr/kill\n" +
+			"  pawlsim incidents three-isr/kill/all/2s/one-lost --print",
+		RunE: c.run,
+	}
+	f := cmd.Flags()
+	f.StringVar(&c.scenario, "scenario", "", "take the layout from this file, such as pawl cluster scenario writes; its load and events are replaced")
+	f.BoolVar(&c.pairs, "pairs", false, "add multiple and temporary failures to the single ones (default true without --scenario)")
+	f.BoolVar(&c.list, "list", false, "print the names of the incidents, and run none")
+	f.BoolVar(&c.print, "print", false, "print one incident as a scenario file")
+	f.StringVar(&c.report, "report", "", "write the HTML report of one incident, with its timeline, to this file")
+	f.StringVar(&c.out, "out", "", "write an HTML page with a matrix of the results to this file")
+	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
+	f.StringVar(&c.accepted, "accepted", "", "fail if an incident is worse than in this file of accepted results")
+	f.BoolVar(&c.tighten, "tighten", false, "write new incidents and improved figures to the file of --accepted")
+	f.Uint64Var(&c.seed, "seed", 1, "random seed")
+	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.DurationVar(&c.cpuLimit, "cpu-limit", defaultCPULimit, "CPU time after which an incident is aborted and counts as unknown")
+	return cmd
+}
+
+func (c *incidentFlags) validate(changed func(flag string) bool) error {
+	for _, mode := range []string{"list", "print", "report"} {
+		for _, other := range strings.Fields("list print report out json accepted jobs cpu-limit") {
+			if mode != other && changed(mode) && changed(other) {
+				return fmt.Errorf("--%s cannot be used with --%s", other, mode)
+			}
+		}
+	}
+	switch {
+	case changed("scenario") && c.scenario == "":
+		return errors.New("--scenario needs a file")
+	case (c.tighten || changed("accepted")) && c.accepted == "":
+		return errors.New("name the file of accepted results with --accepted")
+	case c.jobs <= 0 || c.cpuLimit <= 0:
+		return errors.New("--jobs and --cpu-limit must be positive")
+	case c.seed > math.MaxInt64/2:
+		return fmt.Errorf("--seed must be at most %d", int64(math.MaxInt64/2))
+	}
+	return nil
+}
+
+func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []string) ([]incident.Incident, error) {
+	if err := c.validate(changed); err != nil {
+		return nil, err
+	}
+	if c.scenario == "" {
+		return incident.Select(incident.Builtin(), c.pairs || !changed("pairs"), names)
+	}
+	s, err := readScenario(c.scenario, scenariofile.ParseLayout)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.scenario, err)
+	}
+	layout, err := incident.NewLayout(s)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.scenario, err)
+	}
+	return incident.Select([]*incident.Layout{layout}, c.pairs, names)
+}
+
+func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
+	incidents, err := c.selectIncidents(cmd.Flags().Changed, names)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", errUsage, err)
+	case c.list:
+		for _, in := range incidents {
+			fmt.Fprintln(cmd.OutOrStdout(), in.Name())
+		}
+		return nil
+	case !c.print && c.report == "":
+		return c.measure(incidents, cmd.OutOrStdout(), cmd.ErrOrStderr())
+	case len(incidents) > 1:
+		return fmt.Errorf("%w: --print and --report need the name of one incident, such as %s", errUsage, incidents[0].Name())
+	case c.print:
+		_, err := io.WriteString(cmd.OutOrStdout(), incidents[0].Scenario())
+		return err
+	}
+	p := plan.Plan{Seed: c.seed}
+	if p.Scenario, err = scenariofile.Parse([]byte(incidents[0].Scenario())); err != nil {
+		return err
+	}
+	if p.Config, err = scenarioConfig(p.Scenario); err != nil {
+		return err
+	}
+	return writeReport(cmd, p, incidents[0].Name(), c.command()+" "+shellQuote(incidents[0].Name()), c.report)
+}
+
+// command returns the command line that repeats an incident, without its name.
+func (c *incidentFlags) command() string {
+	s := fmt.Sprintf("%s incidents --seed %d", program(), c.seed)
+	if c.scenario != "" {
+		s += " --scenario " + shellQuote(c.scenario)
+	}
+	return s
+}
+
+// readRatchet returns nil without --accepted.
+func (c *incidentFlags) readRatchet() (*incident.Ratchet, error) {
+	if c.accepted == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(c.accepted)
+	if isNew := c.tighten && errors.Is(err, os.ErrNotExist); isNew {
+		err = os.WriteFile(c.accepted, nil, 0o666) // so that a wrong path fails before the runs
+	}
+	if err != nil {
+		return nil, err
+	}
+	return incident.ParseRatchet(string(text))
+}
+
+func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io.Writer) error {
+	ratchet, err := c.readRatchet()
+	if err != nil {
+		return fmt.Errorf("%w: --accepted %s: %w", errUsage, c.accepted, err)
+	}
+	var page *os.File
+	if c.out != "" {
+		if page, err = os.Create(c.out); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+		defer page.Close()
+	}
+	results := c.runAll(incidents, ratchet, stderr)
+	report := incident.NewReport(c.command(), results)
+	switch {
+	case c.asJSON:
+		err = json.NewEncoder(stdout).Encode(report)
+	case len(results) == 1 && results[0].Outcome != nil:
+		_, err = fmt.Fprint(stdout, report.Text(), pages.FormatTables(outcomeTables(results[0].Outcome)))
+	default:
+		_, err = fmt.Fprintf(stdout, "%sFor the details of an incident, run %s NAME\n", report.Text(), c.command())
+	}
+	if page != nil {
+		err = errors.Join(err, report.WriteHTML(page), page.Close())
+	}
+	if c.tighten {
+		err = errors.Join(err, os.WriteFile(c.accepted, []byte(ratchet.String()), 0o666))
+	}
+	if err == nil && slices.ContainsFunc(results, incident.Result.Failed) {
+		return errRunFailed
+	}
+	return err
+}
+
+func (c *incidentFlags) runAll(incidents []incident.Incident, ratchet *incident.Ratchet, stderr io.Writer) []incident.Result {
+	results := make([]incident.Result, len(incidents))
+	slots, done := make(chan struct{}, c.jobs), make(chan struct{})
+	for i, in := range incidents {
+		go func() {
+			slots <- struct{}{}
+			run := func(seed uint64) incident.Result { return c.runIncident(in, seed) }
+			switch {
+			case ratchet == nil:
+				results[i] = run(c.seed)
+			case c.tighten:
+				results[i] = ratchet.Tighten(c.seed, run)
+			default:
+				results[i] = ratchet.Check(c.seed, run)
+			}
+			done <- <-slots
+		}()
+	}
+	progress := newProgress(stderr)
+	defer progress.clear()
+	for n := range incidents {
+		progress.show("%d of %d incidents", n, len(incidents))
+		<-done
+	}
+	return results
+}
+
+func (c *incidentFlags) runIncident(in incident.Incident, seed uint64) incident.Result {
+	var stderr bytes.Buffer
+	rep, err := c.runInWorker(in.Scenario(), seed, &stderr)
+	switch v := rep.Violation; {
+	case err != nil:
+		firstLine, _, _ := strings.Cut(stderr.String(), "\n")
+		return in.NewResult(seed, incident.Unknown, cmp.Or(firstLine, strings.ReplaceAll(err.Error(), "\n", ", ")), nil)
+	case v == nil:
+		return in.NewResult(seed, rep.Verdict, "", rep.Measurements)
+	case v.Check == endlessCheck:
+		return in.NewResult(seed, incident.Unknown, v.Text, nil)
+	default:
+		return in.NewResult(seed, rep.Verdict, v.Check+": "+v.Text, rep.Measurements)
+	}
+}
+
+// runInWorker runs a scenario in a process of its own, so that a run that does not end affects no other.
+func (c *incidentFlags) runInWorker(scenario string, seed uint64, stderr io.Writer) (runReport, error) {
+	file, err := os.CreateTemp("", "pawlsim-incident-*.yaml")
+	if err != nil {
+		return runReport{}, err
+	}
+	defer os.Remove(file.Name())
+	_, err = file.WriteString(scenario)
+	if err := errors.Join(err, file.Close()); err != nil {
+		return runReport{}, err
+	}
+	s := sweepFlags{runOptions: runOptions{scenario: file.Name()}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, cpuLimit: c.cpuLimit}
+	w, err := s.startWorker(0, 1, seedRange{seed, seed}, stderr)
+	if err != nil {
+		return runReport{}, err
+	}
+	defer w.stop()
+	return w.next()
+}

@@ -1,0 +1,170 @@
+// Package incident enumerates the ordinary incidents of a cluster, summarizes what they cost its clients, and compares
+// that with the accepted results. docs/simulation/incidents.md describes the names and the figures.
+//
+// An incident is a layout, a fault, its victims, its length and a variant. It runs as a scenario.
+package incident
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+)
+
+// Incident is one combination of the choices below.
+type Incident struct {
+	layout  *Layout
+	fault   scenariofile.Action
+	victims victims
+	length  time.Duration
+	variant variant
+}
+
+type variant string
+
+const (
+	together  variant = ""
+	inTurn    variant = "in-turn"    // the victims fail one after another
+	oneLost   variant = "one-lost"   // they fail together, and the last never returns
+	afterLoss variant = "after-loss" // the last fails first and never returns, and then the others fail
+	acksOne   variant = "acks-1"     // no client waits for replication, so no leader has a reason to hand over
+
+	// lasting is the length of a fault that never ends.
+	lasting time.Duration = 0
+)
+
+var (
+	faults = []scenariofile.Action{
+		scenariofile.Stop, scenariofile.Kill, scenariofile.PowerOff, scenariofile.Pause, scenariofile.Isolate, scenariofile.SlowDisk,
+		scenariofile.Cut, scenariofile.DropLarge,
+	}
+	// The lengths lie on both sides of the defaults of pawl.session.min.timeout.ms (1.2 s), broker.session.timeout.ms (9 s)
+	// and pawl.recovery.wait.ms (45 s).
+	lengths = []time.Duration{
+		lasting, 100 * time.Millisecond, 800 * time.Millisecond, 2 * time.Second, 8 * time.Second, 12 * time.Second, 42 * time.Second, 50 * time.Second,
+	}
+	variants = []variant{together, inTurn, oneLost, afterLoss, acksOne}
+)
+
+// Name returns the stable name, such as three-isr/kill/all/2s/one-lost.
+func (in Incident) Name() string { return join(in.layout.name, string(in.fault), in.circumstances()) }
+
+func (in Incident) circumstances() string {
+	length := "lasting"
+	if in.length != lasting {
+		length = in.length.String()
+	}
+	return join(in.victims.name, length, string(in.variant))
+}
+
+func join(parts ...string) string { return strings.Trim(strings.Join(parts, "/"), "/") }
+
+// valid excludes the combinations that mean nothing, mean the same as another, or take too long.
+func (in Incident) valid() bool {
+	switch {
+	case in.fault.OnLinks():
+		hasLinks := len(in.layout.scenario.Nodes) > 1 && in.victims.scope != oneZone
+		return hasLinks && (in.variant == together || in.variant == acksOne)
+	case in.variant == together:
+		return true
+	case in.variant == acksOne || in.victims.scope == oneNode:
+		return false
+	case in.variant == inTurn:
+		return len(in.victims.nodes) <= maxTurns
+	}
+	return in.length != lasting
+}
+
+// single reports whether one node or link fails for good, or one zone of a user's layout.
+func (in Incident) single() bool {
+	switch {
+	case in.length != lasting || in.variant != together:
+		return false
+	case in.fault.OnLinks():
+		return in.victims.scope == twoNodes
+	}
+	return in.victims.scope == oneNode || in.victims.scope == oneZone && in.layout.name == ""
+}
+
+const (
+	firstFault = 1500 * time.Millisecond
+	// turnInterval separates faults in turn. It is longer than a failover.
+	turnInterval = 7 * time.Second
+	// maxTurns keeps an incident within the limits of a scenario.
+	maxTurns = 7
+)
+
+// patience returns how long an outage is watched after the last event.
+func (in Incident) patience() time.Duration {
+	hasOwnTimeouts := slices.ContainsFunc(in.layout.scenario.Settings, func(s scenariofile.Setting) bool { return strings.HasSuffix(s.Name, ".ms") })
+	switch {
+	case in.variant == oneLost || in.variant == afterLoss:
+		return 110 * time.Second // the voters and the partitions may wait for the lost node one after the other
+	case in.single() && !in.fault.OnLinks() && !hasOwnTimeouts:
+		return 20 * time.Second // a failover takes at most an election and a session timeout
+	}
+	return 55 * time.Second // longer than every default timeout
+}
+
+// Scenario returns the incident as a scenario file.
+func (in Incident) Scenario() string {
+	s := *in.layout.scenario
+	events, end := in.events()
+	settle, clients := "6s", "rate: 1, applications: true"
+	if in.length >= turnInterval {
+		settle = "3s" // the cluster has reacted to the fault already
+	} else if in.fault.OnLinks() {
+		settle = "10s" // a broken link takes longer to detect
+	}
+	if in.variant == acksOne {
+		clients = fmt.Sprintf("rate: %d, idle-groups: 30", max(1, 50/s.Partitions()))
+		s.Topics = slices.Clone(s.Topics)
+		for i, t := range s.Topics {
+			others := slices.DeleteFunc(slices.Clone(t.Settings), func(s scenariofile.Setting) bool { return s.Name == scenariofile.Acks })
+			s.Topics[i].Settings = append(others, scenariofile.Setting{Name: scenariofile.Acks, Value: "1"})
+		}
+	}
+	recordBytes := 100
+	if in.fault == scenariofile.DropLarge {
+		recordBytes = 1500
+	}
+	return fmt.Sprintf("# %s\n%sload: {duration: %v, settle: %s, %s, burst: 6, record-bytes: %d, backoff: 250ms}\nevents:\n%s",
+		in.Name(), s.FormatLayout(), end+in.patience(), settle, clients, recordBytes, events)
+}
+
+// events returns the entries of the timeline, and the time of its last change.
+func (in Incident) events() (text string, end time.Duration) {
+	s, nodes := in.layout.scenario, in.victims.nodes
+	add := func(turn int, length time.Duration, nodes ...int) {
+		at := firstFault + time.Duration(turn)*turnInterval
+		text += fmt.Sprintf("  - {at: %v, action: %s, nodes: %s", at, in.fault, s.List(nodes))
+		if in.fault.OnLinks() && len(nodes) > 1 {
+			text += ", peers: " + s.List(nodes)
+		}
+		if in.fault == scenariofile.SlowDisk {
+			text += ", delay: 100ms"
+		}
+		if length != lasting {
+			text += fmt.Sprint(", for: ", length)
+		}
+		text += "}\n"
+		end = max(end, at+length)
+	}
+	switch last := len(nodes) - 1; in.variant {
+	case inTurn: // the controller is last, or else the result would depend on its successor
+		for i := range nodes {
+			add(i, in.length, nodes[last-i])
+		}
+	case oneLost:
+		add(0, lasting, nodes[last])
+		add(0, in.length, nodes[:last]...)
+	case afterLoss:
+		add(0, lasting, nodes[last])
+		add(1, in.length, nodes[:last]...)
+	default:
+		add(0, in.length, nodes...)
+	}
+	return text, end
+}

@@ -1,0 +1,85 @@
+package incident
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/sim"
+)
+
+// outages returns an incident that has these outages with the seeds from 0, and then repeats the last. A negative one is unknown.
+func outages(seconds ...float64) func(uint64) Result {
+	return func(seed uint64) Result {
+		if s := seconds[min(int(seed), len(seconds)-1)]; s >= 0 {
+			return Result{Name: "x", Seed: seed, Verdict: sim.OK, Figures: &Figures{produceAll: s}}
+		}
+		return Result{Name: "x", Seed: seed, Verdict: Unknown}
+	}
+}
+
+func acceptingTwenty() *Ratchet {
+	r := &Ratchet{accepted: map[string]accepted{}}
+	r.Tighten(0, outages(18, 19.5, 17))
+	return r
+}
+
+func TestRatchet(t *testing.T) {
+	for name, c := range map[string]struct {
+		seconds   []float64
+		fails     bool
+		tightened float64
+	}{
+		"worse within the tolerance":  {[]float64{21}, false, 20},
+		"better within the tolerance": {[]float64{19}, false, 20},
+		"worse":                       {[]float64{25}, true, 20},
+		"stuck":                       {[]float64{endless}, true, 20},
+		"one slow seed":               {[]float64{25, 20}, false, 20},
+		"one fast seed":               {[]float64{5, 20}, false, 20},
+		"better":                      {[]float64{5, 6.5, 4}, false, 7},
+		"unknown":                     {[]float64{-1}, true, 20},
+		"worse, and then unknown":     {[]float64{25, -1}, true, 20},
+	} {
+		r := acceptingTwenty()
+		if got := r.Check(0, outages(c.seconds...)); got.Failed() != c.fails {
+			t.Errorf("%s: Check gave %+v", name, got)
+		}
+		if got := r.Tighten(0, outages(c.seconds...)); got.Failed() != c.fails {
+			t.Errorf("%s: Tighten gave %+v", name, got)
+		}
+		if got := r.accepted["x"].figures[produceAll]; got != c.tightened {
+			t.Errorf("%s: accepted %v, want %v", name, got, c.tightened)
+		}
+	}
+}
+
+func TestLooseningTakesAReason(t *testing.T) {
+	loosened := strings.Replace(acceptingTwenty().String(), " 20 ", " 30 ", 1)
+	if _, err := ParseRatchet(loosened); err == nil {
+		t.Error("accepted an edit without a reason")
+	}
+	r, err := ParseRatchet(strings.TrimSpace(loosened) + " # a safer election")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := r.Tighten(0, outages(30)); got.Failed() {
+		t.Errorf("got %+v", got)
+	}
+	if _, err := ParseRatchet(strings.Replace(r.String(), "# a safer election", "", 1)); err == nil {
+		t.Error("the reason can be dropped after tightening")
+	}
+}
+
+func FuzzParseRatchet(f *testing.F) {
+	f.Add(acceptingTwenty().String())
+	f.Add("x stuck 0 0 0 1 0 0 0 0 - # a # reason\r\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		r, err := ParseRatchet(text)
+		if err != nil {
+			return
+		}
+		if again, err := ParseRatchet(r.String()); err != nil || !reflect.DeepEqual(again.accepted, r.accepted) {
+			t.Fatalf("%q became %q: %v", text, r, err)
+		}
+	})
+}

@@ -1,0 +1,150 @@
+package incident
+
+import (
+	"encoding/json"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
+)
+
+// Unknown is the verdict of an incident that did not finish. The others are those of a run.
+const Unknown = "unknown"
+
+// Result is the result of one incident. The JSON names are a stable interface.
+type Result struct {
+	Name    string `json:"name"`
+	Seed    uint64 `json:"seed"`
+	Verdict string `json:"verdict"`
+	// Problem explains any verdict but ok.
+	Problem string `json:"problem,omitempty"`
+	// Figures and Outcome are nil if the run could not be measured.
+	Figures *Figures         `json:"figures,omitempty"`
+	Outcome *measure.Outcome `json:"scenario,omitempty"`
+	// Regression says how the figures are worse than the accepted ones.
+	Regression string `json:"regression,omitempty"`
+
+	incident Incident
+}
+
+// Figures is what an incident has cost, by column. Lower is better.
+type Figures [len(columns)]float64
+
+// The indexes of columns. The first four are the seconds for which the worst partition or application was stopped.
+const (
+	produceAll = iota
+	produceOne
+	consume
+	transact
+	stuck
+	lost
+	elections
+	controllers
+	repairs
+)
+
+// columns has the tolerance of each figure, which docs/simulation/incidents.md derives.
+var columns = [...]struct {
+	heading, key string
+	tolerance    float64
+}{
+	produceAll:  {"acks=all", "produce_acks_all_s", 2},
+	produceOne:  {"acks=1", "produce_acks_1_s", 2},
+	consume:     {"consume", "consume_s", 3},
+	transact:    {"transact", "transact_s", 3},
+	stuck:       {"stuck", "stuck_partitions", 0},
+	lost:        {"lost", "lost", 4},
+	elections:   {"elections", "elections", 2},
+	controllers: {"controllers", "controller_elections", 1},
+	repairs:     {"repairs", "repairs", 0},
+}
+
+// endless is the length of an outage that had not ended with the load.
+var endless = math.Inf(1)
+
+const endlessText = "stuck"
+
+// NewResult describes a run of the incident. m may be nil.
+func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measurements) Result {
+	r := Result{Name: in.Name(), Seed: seed, Verdict: verdict, Problem: problem, incident: in}
+	if m == nil {
+		return r
+	}
+	o := m.Scenario
+	f := Figures{lost: float64(m.Lost), elections: float64(o.Elections), controllers: float64(o.ControllerElections), repairs: float64(len(o.OperatorSteps))}
+	for _, p := range o.Partitions {
+		column, stopped := produceAll, stoppedSeconds(p.Outages)
+		if p.Acks != -1 {
+			column = produceOne
+		}
+		f[column] = max(f[column], stopped)
+		if stopped == endless {
+			f[stuck]++
+		}
+	}
+	for _, a := range o.Applications {
+		column := consume
+		if a.Kind == measure.Transactions {
+			column = transact
+		}
+		f[column] = max(f[column], stoppedSeconds(a.Outages))
+	}
+	r.Figures, r.Outcome = &f, o
+	return r
+}
+
+func stoppedSeconds(outages []measure.Outage) float64 {
+	var sum time.Duration
+	for _, o := range outages {
+		if o.Ongoing {
+			return endless
+		}
+		sum += o.End - o.Start
+	}
+	return math.Round(sum.Seconds()*10) / 10
+}
+
+// Failed reports whether the incident broke a check, did not finish, or regressed.
+func (r Result) Failed() bool { return r.Verdict != sim.OK || r.Regression != "" }
+
+func formatFigure(value float64) string {
+	if value == endless {
+		return endlessText
+	}
+	return strconv.FormatFloat(value, 'f', -1, 64)
+}
+
+func headings() []string {
+	cells := []string{"incident"}
+	for _, c := range columns {
+		cells = append(cells, c.heading)
+	}
+	return cells
+}
+
+// row formats the figures, which may be nil, under headings.
+func (f *Figures) row(name string) []string {
+	cells := []string{name}
+	for i := range columns {
+		if f == nil {
+			cells = append(cells, "?")
+		} else {
+			cells = append(cells, formatFigure(f[i]))
+		}
+	}
+	return cells
+}
+
+// MarshalJSON implements json.Marshaler. An outage that has not ended is a string, so that no script takes it for a short one.
+func (f *Figures) MarshalJSON() ([]byte, error) {
+	object := map[string]any{}
+	for i, c := range columns {
+		object[c.key] = f[i]
+		if f[i] == endless {
+			object[c.key] = endlessText
+		}
+	}
+	return json.Marshal(object)
+}
