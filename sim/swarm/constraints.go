@@ -82,6 +82,13 @@ func (b *builder) constrainScenario() {
 
 func (b *builder) constrainDataLoss() {
 	keepData := b.without(Fault.Destroys)
+	if b.hasFault(hidesJournal) && b.Destroys() {
+		b.unsupported("while journal volumes are missing, a fault that destroys data may take the only eligible replica",
+			b.without(hidesJournal), keepData)
+	}
+	if b.hasFault(hidesJournal) && b.Disks.Journal == 0 {
+		b.invalid("a late mount needs journal volumes", set(&b.Disks.Journal, 1), b.without(hidesJournal))
+	}
 	othersFail := b.hasFault(func(f Fault) bool { return !f.Destroys() }) || b.CorruptsAnyNode() || b.FeatureLevels() != LatestLevel
 	if b.Nodes > 1 && b.Destroys() && b.MinISR < 2 && (b.Replication < 2 || othersFail || b.LossyTopic() != NoLossyTopic || b.Measured()) {
 		b.unsupported("with min.insync.replicas=1, a fault that destroys data may take the only copy of a record unless other replicas stay in sync",

@@ -128,7 +128,9 @@ func (c *Config) disableFaults(matches func(Fault) bool) {
 
 func needsPeers(f Fault) bool { return f.spec().NeedsPeers }
 func needsDisks(f Fault) bool { return f.spec().NeedsDisks }
-func needsStore(f Fault) bool { return f.spec().NeedsStore }
+
+func hidesJournal(f Fault) bool { return f.spec().HidesJournal }
+func needsStore(f Fault) bool   { return f.spec().NeedsStore }
 
 func (c *Config) interval(f Fault) *int64 {
 	if f < FaultKinds {

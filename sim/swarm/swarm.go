@@ -633,6 +633,8 @@ func (c *Config) Tolerates(f Fault, node int64) bool {
 	switch {
 	case f.spec().NeedsDisks && c.Disks.More == 0, needsStore(f) && c.Tiering.Percent == 0:
 		return false
+	case hidesJournal(f) && (c.Disks.Journal == 0 || c.Destroys()):
+		return false
 	case c.Nodes == 1:
 		return !f.spec().NeedsPeers
 	case f.Destroys():

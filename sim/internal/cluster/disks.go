@@ -227,7 +227,7 @@ func (d *drive) resetForProcess(errorsSoFar int64) {
 // lacksDisk reports whether the running process is missing a disk: one has failed, or was left out of
 // log.dirs after the machine's first start.
 func (m *Machine) lacksDisk() bool {
-	return slices.ContainsFunc(m.drives, func(d drive) bool {
+	return m.volumeHidden || slices.ContainsFunc(m.drives, func(d drive) bool {
 		return d.failed || d.presence == Unconfigured && m.Generation > 1 && !m.OldRelease
 	})
 }

@@ -53,9 +53,33 @@ func (m *Machine) journalSettings() Settings {
 	return Settings{metadata.Config{Name: "pawl.journal.dir", Value: journalVolumePath}}
 }
 
+// mountJournalVolume decides whether a process that starts finds its journal volume. If not, it lacks a disk, and the
+// operator mounts the volume at the next restart.
+func (m *Machine) mountJournalVolume() {
+	m.volumeHidden, m.MountsLate = m.MountsLate, false
+	m.cluster.Check.JournalVolumeHidden(m.Index, m.volumeHidden)
+	if m.volumeHidden {
+		m.HasMountedLate = true
+		m.cluster.Kernel.Trace.Line(m.Name, "journal volume not mounted")
+	}
+}
+
+// mountPoint is a volume that looks empty. What is written to it survives the mount, as if the operator had copied it.
+type mountPoint struct{ vfs.FS }
+
+func (p mountPoint) List(dir string) ([]string, error) {
+	if dir == "" {
+		return nil, nil
+	}
+	return p.FS.List(dir)
+}
+
 // mountJournal adds the journal to the files of a data directory.
 func (m *Machine) mountJournal(dir job.Dir, data vfs.FS) vfs.FS {
 	volume := m.fileSystemOf(m.JournalVolume)
+	if m.volumeHidden {
+		volume = mountPoint{volume}
+	}
 	cfg := journaldir.Config{
 		Home:   DirPath(dir),
 		Open:   func(string) (vfs.FS, error) { return volume, nil }, // no marker has another path

@@ -96,6 +96,7 @@ func (m *Machine) boot() {
 	}
 
 	m.runCatchingPanics(func() {
+		m.mountJournalVolume()
 		cfg := c.nodeConfig(m)
 		disks := m.configureDirs(&cfg)
 		m.io.open(disks)

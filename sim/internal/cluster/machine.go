@@ -50,6 +50,8 @@ type Machine struct {
 	Disk *simdisk.Disk
 	// JournalVolume is like Disk, for pawl.journal.dir. It is nil in a run without such volumes.
 	JournalVolume *simdisk.Disk
+	// MountsLate has the next process find the journal volume empty, and HasMountedLate says that any has.
+	MountsLate, HasMountedLate bool
 	// Node is nil while no process runs.
 	Node Node
 	// Generation increases when a process starts or ends, which cancels its events.
@@ -102,6 +104,7 @@ type process struct {
 	io                *diskIO
 	objects           *objectIO // nil without an object store
 	usesJournalVolume bool
+	volumeHidden      bool       // it started before the journal volume was mounted
 	latencyRand       *rand.Rand // draws the latencies of disk jobs and responses
 	server            *server
 	peers             *peerLinks

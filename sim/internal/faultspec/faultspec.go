@@ -36,6 +36,9 @@ type Spec struct {
 	// AltersFiles says that the fault changes a node's files while the node is down. Such a
 	// fault must also set Destroys.
 	AltersFiles bool
+	// HidesJournal says that the fault takes the journal volumes of any nodes away for a while. A run with it gets such
+	// volumes, and no fault that destroys data.
+	HidesJournal bool
 	// OfLinks says that the fault affects links between hosts rather than a machine.
 	OfLinks bool
 	// Perturbs says that the fault is a perturbation point. Small and long runs draw those in addition to their few faults.

@@ -138,6 +138,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		assert.Reached("checker: a log is opened in another directory after a restart")
 		mark, _ := recovered.SalvageMark()
 		replica.loss.modelInvalid = true
+		replica.loss.mayBeRestored = node.volumeWasHidden && mark.AwaitsJournal
 		if recovered.Damage == nil || recovered.Incomplete || mark.Prefix {
 			c.recovery.rebuildModel(replica, recovered.View.Start(), recovered.View.End(), recovered.View.Epochs())
 			c.commits.checkLogMatching(replica, 0)

@@ -38,6 +38,8 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 	switch j := j.(type) {
 	case job.Split:
 		node.replica(j.Log).pending.splits++
+	case job.Resume:
+		c.recovery.useSalvagedLog(node.replica(j.Log))
 	case job.Append:
 		c.checkAppend(node.replica(j.Log), j)
 	case job.Compact:
@@ -55,6 +57,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		replica.pending.truncations = append(replica.pending.truncations, truncation{j, replica.last.epoch, replica.process.corrupt})
 	case job.Reset:
 		replica := node.replica(j.Log)
+		c.recovery.useSalvagedLog(replica)
 		replica.pending.truncations = append(replica.pending.truncations, truncation{j, replica.last.epoch, replica.process.corrupt})
 		replica.process.foundCorruption = ""
 		c.tiers.noteLocalStart(j.Log, j.Start)
@@ -71,6 +74,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		c.tiers.noteLocalStart(j.Log, j.Start)
 	case job.Delete:
 		replica := node.replica(j.Log)
+		c.recovery.useSalvagedLog(replica)
 		replica.pending.deleting = true
 		replica.process.isLeader = false
 		replica.process.foundCorruption = ""
@@ -130,6 +134,10 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	node := c.nodes[nodeIndex]
 	if modelled := c.trackResult(node, &result); !modelled {
 		return
+	}
+
+	if j, ok := result.Job.(job.Resume); ok && result.Err == nil {
+		node.replica(j.Log).loss.mayBeRestored = false
 	}
 
 	// If a job has found corruption, the node must take the log out of service or start a repair.

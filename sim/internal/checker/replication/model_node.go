@@ -45,6 +45,9 @@ type nodeState struct {
 	// recoveredLogs has the logs of all directories as the running process recovered them, until it deletes them.
 	recoveredLogs map[logInDir]*storage.RecoveredLog
 	longerCopies  map[logInDir]bool // recovered logs that are longer than the one opened in another directory
+
+	// The latest process, or any so far, started before its journal volume was mounted.
+	volumeHidden, volumeWasHidden bool
 }
 
 // dataLossState is whether a node has lost durable data that the cluster does not know about.

@@ -79,6 +79,10 @@ type lossState struct {
 	modelInvalid     bool                    // its files were altered, until the model is rebuilt
 	corruptAtExit    bool                    // it was corrupt when the last process exited, until recovery
 	corruptionEpoch  metadata.PartitionEpoch // at which it last reported corruption, or -1
+	// salvaged is what recovery has found of a log that awaits its journal. mayBeRestored is set once the node uses that
+	// instead, until the change is known to be durable.
+	salvaged      *storage.RecoveredLog
+	mayBeRestored bool
 }
 
 // moveHistory describes a replica's moves between directories, which may delay a decision of retention.

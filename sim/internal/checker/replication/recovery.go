@@ -50,8 +50,11 @@ func (c *recoveryChecker) DirRecovered(nodeIndex int, dir job.Dir, recovered *st
 			replica.dir = dir
 		}
 		node.recoveredLogs[logInDir{dir, log.ID}] = log
-		if node.replica(log.ID).dir == dir {
-			c.checkRecoveredLog(node.replica(log.ID), log)
+	}
+	awaitsJournal := c.noteAwaitingLogs(node, dir, recovered)
+	for i := range recovered.Logs {
+		if replica := node.replica(recovered.Logs[i].ID); replica.dir == dir && replica.loss.salvaged == nil {
+			c.checkRecoveredLog(replica, &recovered.Logs[i])
 		}
 	}
 	c.checkMissingLogs(node, dir, recovered)
@@ -60,7 +63,8 @@ func (c *recoveryChecker) DirRecovered(nodeIndex int, dir job.Dir, recovered *st
 	thisDirUnclean := !recovered.Clean && (dir == 0 || !recovered.Missing)
 	node.uncleanStart = earlierDirUnclean || thisDirUnclean
 	node.recovering = false
-	state.unsyncedMayBeLost = false
+	state.unsyncedMayBeLost = state.unsyncedMayBeLost && awaitsJournal
+	clean = clean && !(node.volumeWasHidden && recovered.SalvageDir != "") // a salvage removes the marker
 	if clean && !recovered.Clean && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("clean shutdown is detected", "the store reports an unclean shutdown")
 	}
@@ -182,7 +186,7 @@ func (c *recoveryChecker) checkMissingLogs(node *nodeState, dir job.Dir, recover
 		found[recovered.Logs[i].ID] = true
 	}
 	for id, replica := range node.replicas { //pawl:unordered any of them is a violation
-		if found[id] || replica.dir != dir {
+		if found[id] || replica.dir != dir || replica.loss.salvaged != nil {
 			continue
 		}
 		c.allowTailLoss(replica, 0)

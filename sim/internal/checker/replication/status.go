@@ -106,12 +106,16 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 
 	if status.Damage != nil {
 		replica.process.corrupt, replica.process.settled = true, false
+		if replica.awaitsJournal(status.Damage) {
+			return
+		}
 		c.faults.handleCorruptionReport(replica, status.Damage.Error())
 		if !replica.loss.modelInvalid { // otherwise the model does not describe this log, which is not served
 			c.commits.observeHighWatermark(replica, status, status.LeaderEpoch == replica.last.epoch)
 		}
 		return
 	}
+	c.jobs.recovery.useSalvagedLog(replica)
 	c.checkStatus(replica, status)
 	c.cleanup.trackHeldAppends(replica, status.LogEnd)
 
