@@ -50,6 +50,7 @@ func newForks(c *statetest.Case, deletes bool, policy string) *forks {
 	for _, id := range f.state.Replicas[:3] {
 		s := newUnassigned(c.T, "cleanup.policy="+policy, "delete.retention.ms=100", "min.cleanable.dirty.ratio=0.1")
 		s.id = id
+		s.at.Now++ // a replica takes a pause that ends at instant 0 for none, and no real append completes then
 		s.start()
 		f.nodes = append(f.nodes, &forkNode{single: s})
 	}
