@@ -107,7 +107,11 @@ func (m *Machine) handleTimer(what kernel.EventType, param uint64) {
 	case timerPeerEvents:
 		m.peers.deliverPending()
 	case timerDiskRepair:
-		m.restartForDisks()
+		if m.volumeHidden {
+			m.restartWithJournalVolume()
+		} else {
+			m.restartForDisks()
+		}
 	case timerWebhookResponse:
 		m.webhookResponded()
 	}

@@ -64,6 +64,16 @@ func (m *Machine) mountJournalVolume() {
 	}
 }
 
+// restartWithJournalVolume ends a late mount.
+func (m *Machine) restartWithJournalVolume() {
+	if m.Serving() && !m.Stopping && m.stream("mount by").IntN(2) == 0 {
+		m.Shutdown()
+		m.scheduleDiskRepair() // in case the shutdown does not finish
+	} else {
+		m.Kill()
+	}
+}
+
 // mountPoint is a volume that looks empty. What is written to it survives the mount, as if the operator had copied it.
 type mountPoint struct{ vfs.FS }
 

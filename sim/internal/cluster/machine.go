@@ -191,6 +191,10 @@ func (m *Machine) SetDrift(ppm int64) {
 
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
+	m.MountsLate = false
+	if m.volumeHidden {
+		m.Kill() // the next process finds its journal volume
+	}
 	for disk := range m.Volumes {
 		disk.ClearFaults()   // cancel scheduled faults
 		disk.SetCapacity(-1) // no limit
