@@ -101,7 +101,10 @@ func settleAwaitedJournal(fsys vfs.FS, cfg Config) (salvageDir string, err error
 			return "", fmt.Errorf("restore the logs from the journal %s: %w", a.former.Path(), err)
 		}
 	case !hasReturned && (isNeeded || !a.current.hasMarker):
-		return awaitedDir, nil
+		salvageDir = awaitedDir
+	}
+	if salvageDir == awaitedDir {
+		return salvageDir, nil
 	}
 	return salvageDir, stopAwaiting(fsys)
 }
@@ -130,11 +133,13 @@ func (a *awaitedJournal) isAwaitedBy(id LogID) bool {
 	return l != nil && l.salvageMark() != nil && l.salvageMark().AwaitsJournal
 }
 
-// hasReturned reports whether the journal is on a volume, and complete.
+// hasReturned reports whether the journal is on a volume, and complete. It applies no record, since that needs the
+// segments as they were.
 func (a *awaitedJournal) hasReturned() (bool, error) {
-	_, err := a.replay()
+	noLog := func(LogID) bool { return false }
+	_, err := a.replay(noLog)
 	if isDiskError(err) { // only an error that persists counts
-		_, err = a.replay()
+		_, err = a.replay(noLog)
 	}
 	if isDamageError(err) || isDiskError(err) || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -147,14 +152,15 @@ func (a *awaitedJournal) hasReturned() (bool, error) {
 func checkNoJournalReturned(fsys vfs.FS) error {
 	if a, _ := findAwaitedJournal(fsys); a != nil {
 		if hasReturned, _ := a.hasReturned(); hasReturned {
-			return errors.New("the missing journal is on its volume again: start the node, which restores the records from it")
+			return errors.New("the missing journal is on its volume again: start the node, which restores the records from it; " +
+				"to give them up instead, unmount that volume")
 		}
 	}
 	return nil
 }
 
-// replay is replayReadOnly of the former directory, for the logs that await it.
-func (a *awaitedJournal) replay() (*replay, error) {
+// replay is replayReadOnly of the former directory, for the selected logs.
+func (a *awaitedJournal) replay(selected func(LogID) bool) (*replay, error) {
 	if err := a.former.Locate(); err != nil {
 		return nil, err
 	}
@@ -166,11 +172,11 @@ func (a *awaitedJournal) replay() (*replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	maps.DeleteFunc(r.logs, func(id LogID, _ *replayedLog) bool { return !a.isAwaitedBy(id) })
+	maps.DeleteFunc(r.logs, func(id LogID, _ *replayedLog) bool { return !selected(id) })
 	end, err := journal.Scan(a.former, journalDir, r.from, func(g journal.Group) error {
 		g.Records = slices.DeleteFunc(slices.Clone(g.Records), func(b []byte) bool {
 			rec, err := decodeJournalRecord(b)
-			return err == nil && !a.isAwaitedBy(rec.log)
+			return err == nil && !selected(rec.log)
 		})
 		return r.applyGroup(g)
 	})
@@ -186,7 +192,10 @@ func (a *awaitedJournal) restore(cfg Config) (salvageDir string, err error) {
 	if err := a.putBackSegments(); err != nil {
 		return "", err
 	}
-	replayed, err := a.replay()
+	replayed, err := a.replay(a.isAwaitedBy)
+	if isDamageError(err) { // the segments prove that this is an older snapshot of the journal
+		return awaitedDir, nil
+	}
 	if err != nil {
 		return "", err
 	}

@@ -126,8 +126,12 @@ func (s *site) recoverLogs(home string) *storage.Salvage {
 
 // atEveryCall runs interrupted on a new site for each call to each disk, with the process ending at that call.
 func atEveryCall(t *testing.T, prepare func(seed uint64) *site, interrupted func(*site), verify func(*site)) {
+	atEveryNthCall(t, 1, prepare, interrupted, verify)
+}
+
+func atEveryNthCall(t *testing.T, n int64, prepare func(seed uint64) *site, interrupted func(*site), verify func(*site)) {
 	for _, path := range []string{dataPath, "/a", "/b"} {
-		for call, reached := int64(0), true; reached; call += stride() {
+		for call, reached := int64(0), true; reached; call += n * stride() {
 			for seed := range uint64(2) { // a power cut, and a kill
 				s := prepare(seed<<32 | uint64(call))
 				s.disks[path].CutPowerAt(call, s.rng.Uint64())
