@@ -48,9 +48,9 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 		}
 		events.Rows = append(events.Rows, []string{e.Description, tenths(e.Start), end})
 	}
-	steps := film.Table{Title: "Steps of the simulated operator", Heading: []string{"time", "node", "step"}}
+	steps := film.Table{Title: "Steps of the simulated operator", Heading: []string{"time", "node", "step", "justification"}}
 	for _, s := range o.OperatorSteps {
-		steps.Rows = append(steps.Rows, []string{tenths(s.At), fmt.Sprint(s.Node), s.Description})
+		steps.Rows = append(steps.Rows, []string{tenths(s.At), fmt.Sprint(s.Node), s.Description, s.Justification})
 	}
 	partitions := film.Table{
 		Title:   "Affected partitions",

@@ -138,7 +138,7 @@ events:
 	if status != 0 {
 		t.Fatalf("status %d: %s%s", status, out, errs)
 	}
-	for _, want := range []string{"needed an operator", " 7     start the node", "of two-0", "of isr-0"} {
+	for _, want := range []string{"needed an operator", "late-replica", "of two-0", "of isr-0"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %q in:\n%s", want, out)
 		}

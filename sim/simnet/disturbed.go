@@ -3,7 +3,7 @@ package simnet
 import "github.com/pawlbroker/pawl/broker/clock"
 
 // DisturbedUntil returns the end of the latest period in which the link from one host to another held a packet for
-// longer than Config.MaxDelay, or refused or reset a connection. A link that is blocked is disturbed until now.
+// longer than it does without faults, or refused or reset a connection. A link that is blocked is disturbed until now.
 func (n *Net) DisturbedUntil(from, to Host) clock.Instant {
 	p := n.paths[[2]Host{from, to}]
 	switch {

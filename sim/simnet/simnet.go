@@ -381,7 +381,7 @@ func (n *Net) enqueue(c *conn, from Side, p packet) {
 	transmission := time.Duration(len(p.data)) * s.path.timePerKB / 1000
 	p.due = max(s.lastDue, n.kernel.Now().Add(delay)).Add(transmission)
 	s.lastDue = p.due
-	if p.due.Sub(n.kernel.Now()) > n.cfg.MaxDelay || p.kind == fin && p.reason != PeerClosed {
+	if p.due.Sub(n.kernel.Now()) > n.cfg.MaxDelay+s.path.baseLatency || p.kind == fin && p.reason != PeerClosed {
 		s.path.disturbedUntil = max(s.path.disturbedUntil, p.due)
 	}
 	s.queue = append(s.queue, p)

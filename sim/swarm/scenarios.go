@@ -24,6 +24,7 @@ const (
 	UncleanFailover
 	UncleanCompacted
 	IntrusiveSettings
+	FullCrash
 )
 
 // scenarioSpec says what a scenario needs of a run.
@@ -65,6 +66,10 @@ var scenarioSpecs = [...]scenarioSpec{
 	}},
 	IntrusiveSettings: {name: "intrusive-settings", minNodes: 2, prepare: func(c *Config) {
 		c.Search.ReconfigureMillis = cmp.Or(c.Search.ReconfigureMillis, 200)
+	}},
+	FullCrash: {name: "full-crash", minNodes: 3, exclusive: true, prepare: func(c *Config) {
+		c.Search.Condition = 0                                               // it needs the default timeouts
+		c.Timing.RecoveryWaitMillis = max(c.Timing.RecoveryWaitMillis, 4000) // finite, and well above the time of a restart
 	}},
 }
 

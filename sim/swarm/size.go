@@ -212,11 +212,15 @@ func (c *Config) drawScenario(seed uint64) {
 	next := *c
 	switch rng.IntN(8) {
 	case 0, 1:
-		next.Scenario = ProbeAPIs + Scenario(rng.IntN(len(scenarioSpecs)-int(ProbeAPIs)))
+		next.Scenario = ProbeAPIs + Scenario(rng.IntN(int(FullCrash-ProbeAPIs)))
 	case 2, 3, 4, 5:
 		next.Scenario = oneOf(rng, GroupChanges, GroupChanges, UncleanFailover, UncleanCompacted, IntrusiveSettings)
 	case 6:
 		next.Scenario = oneOf(rng, ProbeAPIs, c.Scenario)
+	case 7:
+		if c.Nodes >= 3 && !c.Destroys() {
+			next.Scenario = FullCrash
+		}
 	}
 	next.prepareScenario()
 	if !slices.ContainsFunc(drawnWorkloads, func(w workload) bool { return w.runs(c) != w.runs(&next) }) {

@@ -5,6 +5,7 @@
 //	metalog       elections of the metadata quorum, and that all nodes apply the same images
 //	decision      the quality and the cause of each change of the metadata
 //	delay         bounds for the waits that no fault explains
+//	resumption    that partitions with intact disks resume in time, and without an operator
 //	cleanup       the reference model of retention and compaction
 //	transactions  atomicity, isolation, fencing and exactly-once processing
 //	lastcopy      the last copy of each record, also beyond the fault model

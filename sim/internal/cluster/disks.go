@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -151,6 +152,7 @@ func (m *Machine) crashDisks() {
 // wipe replaces a disk with an empty one.
 func (m *Machine) wipe(dir job.Dir) {
 	*m.diskField(dir) = m.DiskAt(dir).Wipe()
+	m.cluster.Exempt.Grant(exempt.ReplacedDisk, exempt.Node(m.NodeID()))
 	d := &m.drives[dir]
 	*d = drive{disk: d.disk, id: m.newDirID(dir)}
 	if dir == 0 {
@@ -174,7 +176,10 @@ func (m *Machine) ReplaceOneDisk(dir job.Dir) {
 
 // SetPresence sets how the next process finds a disk other than the first. The one after it finds
 // the disk usable again.
-func (m *Machine) SetPresence(dir job.Dir, p Presence) { m.drives[dir].nextPresence = p }
+func (m *Machine) SetPresence(dir job.Dir, p Presence) {
+	m.drives[dir].nextPresence = p
+	m.cluster.Exempt.Grant(exempt.FailedDisk, exempt.Node(m.NodeID()))
+}
 
 // configureDirs adds the disks to the configuration of a process that starts, resets their per-process
 // state, and returns how many the process has. A machine with one disk, or with an old release, gets a
@@ -206,7 +211,7 @@ func (m *Machine) configureDirs(cfg *broker.Config) int {
 		}
 		cfg.MoreDirs = append(cfg.MoreDirs, extraDir)
 	}
-	if m.lacksDisk() {
+	if m.LacksDisk() {
 		m.scheduleDiskRepair()
 	}
 	return 1 + len(cfg.MoreDirs)
@@ -224,9 +229,9 @@ func (d *drive) resetForProcess(errorsSoFar int64) {
 	d.errorsAtBoot = errorsSoFar
 }
 
-// lacksDisk reports whether the running process is missing a disk: one has failed, or was left out of
+// LacksDisk reports whether the running process is missing a disk: one has failed, or was left out of
 // log.dirs after the machine's first start.
-func (m *Machine) lacksDisk() bool {
+func (m *Machine) LacksDisk() bool {
 	return m.volumeHidden || slices.ContainsFunc(m.drives, func(d drive) bool {
 		return d.failed || d.presence == Unconfigured && m.Generation > 1 && !m.OldRelease
 	})
@@ -248,6 +253,7 @@ func (m *Machine) scheduleDiskRepair() {
 // again.
 func (m *Machine) restartForDisks() {
 	m.cluster.Count("restart to bring a directory back")
+	m.JustifyRepair("restart the node, which lacks a directory", exempt.Node(m.NodeID()), exempt.FailedDisk)
 	cleanly := m.stream("repair by").IntN(2) == 0
 	if cleanly && m.Serving() {
 		m.Shutdown()

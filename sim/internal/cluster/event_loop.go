@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -244,6 +245,7 @@ func (m *Machine) jobDone(r *job.Result) {
 		d.failed = true
 		d.syncFailedAt = 0
 		m.checkDiskFailure(r.Dir, fmt.Errorf("disk: %v: %w", r.Job, r.Err))
+		m.cluster.Exempt.Grant(exempt.FailedDisk, exempt.Node(m.NodeID()))
 		m.scheduleDiskRepair()
 	}
 }

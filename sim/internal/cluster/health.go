@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
@@ -15,7 +16,7 @@ import (
 // AllServing reports whether every node is ready, registered and unfenced, and has its disks.
 func (c *Cluster) AllServing() bool {
 	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
-		return !m.Serving() || m.lacksDisk() || c.IsFenced(m.NodeID())
+		return !m.Serving() || m.LacksDisk() || c.IsFenced(m.NodeID())
 	})
 }
 
@@ -164,6 +165,17 @@ func (c *Cluster) AnyReplicaOffline(p *metadata.Partition) bool {
 	})
 }
 
+// AnyReplicaDiverged reports whether a running follower keeps records of a partition that its leader lacks.
+func (c *Cluster) AnyReplicaDiverged(p *metadata.Partition) bool {
+	isDiverged := func(r telemetry.Partition) bool {
+		return r.TopicID == p.Topic && r.Index == p.Index && r.Diverged != ""
+	}
+	return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool {
+		m := c.Machine(n)
+		return m.Serving() && slices.ContainsFunc(m.Node.Sample(telemetry.WithPartitions).Partitions, isDiverged)
+	})
+}
+
 // TraceState writes the metadata and the state of every replica to the trace.
 func (c *Cluster) TraceState() {
 	trace := &c.Kernel.Trace
@@ -206,6 +218,12 @@ func FindPartition(image metadata.Image, p history.Partition) (*metadata.Partiti
 		return image.Partition(topic.ID, p.Index)
 	}
 	return nil, false
+}
+
+// PartitionName returns the name under which the checkers know a partition of an image.
+func PartitionName(image metadata.Image, p *metadata.Partition) history.Partition {
+	topic, _ := image.TopicByID(p.Topic)
+	return history.Partition{Topic: topic.OriginalName(), Index: p.Index}
 }
 
 // IsFenced reports whether the newest metadata has a node as fenced, or lacks it.

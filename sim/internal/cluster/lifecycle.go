@@ -203,9 +203,8 @@ func (m *Machine) exit(reason error) {
 	case m.failedStarts < maxFailedStarts || !m.Corrupted:
 		m.scheduleBoot()
 	case len(c.Machines) > 1 && !c.Config.CorruptsAnyNode():
-		c.Count(DiskReplaced)
 		c.lastCopyWiped = c.lastCopyWiped || m.HoldsLastCopy()
-		m.ReplaceAllDisks()
+		m.ReplaceCorruptDisks()
 	default:
 		m.dead = true
 		c.Kernel.Trace.Line(m.Name, "cannot be started any more")

@@ -34,9 +34,14 @@ const (
 	DelayStoreLimits Name = "delay-store-limits"
 	// DelayThrottle says that a replica outside the ISR may be waiting for a throttle.
 	DelayThrottle Name = "delay-throttle"
+	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or kept it from a start.
+	FailedDisk Name = "failed-disk"
 	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
 	// stay unavailable, but must not serve anything wrong.
 	LastCopyLost Name = "last-copy-lost"
+	// LateReplica says that a partition elected a leader without a full comparison of logs, because an eligible replica
+	// stayed away for pawl.recovery.wait.ms. An operator may have to choose between the logs.
+	LateReplica Name = "late-replica"
 	// LowSpace says that a node has measured less free space than twice the disk reserve. The leaders of its partitions
 	// may then delete parts of segments, and uploaded segments early.
 	LowSpace Name = "low-space"
@@ -44,6 +49,8 @@ const (
 	ProducerExpiry Name = "producer-expiry"
 	// ReadError says that a read has failed, so the node may treat a log as corrupt, until its disks are replaced.
 	ReadError Name = "read-error"
+	// ReplacedDisk says that one of a node's disks was replaced with an empty one.
+	ReplacedDisk Name = "replaced-disk"
 	// TrashEviction says that a replica's disk was so full that its topic may leave the trash early.
 	TrashEviction Name = "trash-eviction"
 )
@@ -53,9 +60,12 @@ func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
 		DelayCorruptFetch, DelayStoreFault, DelayStoreLimits, DelayThrottle,
-		LastCopyLost, LowSpace, ProducerExpiry, ReadError, TrashEviction,
+		FailedDisk, LastCopyLost, LateReplica, LowSpace, ProducerExpiry, ReadError, ReplacedDisk, TrashEviction,
 	}
 }
+
+// Damage lists the exemptions under which a node's files are not intact.
+func Damage() []Name { return []Name{AlteredFiles, CorruptFile, ReadError, ReplacedDisk} }
 
 // Scope is what an exemption or a check concerns. Node 0 stands for any node, and an empty topic for any partition.
 type Scope struct {

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -64,14 +65,12 @@ func (op *operator) repair() {
 		switch {
 		case m.Stopping: // let the shutdown finish
 		case m.Corrupted && op.mayReplaceDisk(m) && !anyHeldDown:
-			c.Count(cluster.DiskReplaced)
-			m.NoteOperatorStep("replace the corrupt disks")
-			m.ReplaceAllDisks()
+			m.ReplaceCorruptDisks()
 		// The disk is intact, so an offline log is due to a transient read error during recovery. The next
 		// start reads the log again.
 		case m.Node != nil && !m.Corrupted && op.needsRestart(m):
 			c.Count("started again after a read error")
-			m.NoteOperatorStep("restart the node, which has an offline log")
+			m.JustifyRepair("restart the node, which has an offline log", exempt.Node(m.NodeID()), exempt.Damage()...)
 			m.Kill() // the machine starts a new process after a while
 		}
 	}

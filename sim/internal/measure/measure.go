@@ -89,9 +89,6 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	faults.Stop()
 	if c.Scenario != nil {
 		for _, m := range c.Machines {
-			if m.HeldDown {
-				m.NoteOperatorStep("start the node, which is still down")
-			}
 			m.ReleaseHold()
 		}
 	}

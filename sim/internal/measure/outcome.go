@@ -54,7 +54,7 @@ type Outage struct {
 	End   time.Duration `json:"end_ns"`
 	// Ongoing says that the partition was still stopped when the load ended, at End.
 	Ongoing bool `json:"ongoing,omitempty"`
-	// Cause is the obstacle that the partition had for most of the time.
+	// Cause is the obstacle that the partition had for most of the time, or its present one if the outage is ongoing.
 	Cause string `json:"cause"`
 }
 
@@ -117,7 +117,7 @@ func (h *obstacleHistory) cause(partition int, o Outage) string {
 	cause, counts := "the producer is retrying", map[string]int{}
 	for _, obstacle := range h.samples[partition][o.Start/sampleInterval : o.End/sampleInterval] {
 		counts[obstacle]++
-		if obstacle != "" && counts[obstacle] > counts[cause] {
+		if obstacle != "" && (o.Ongoing || counts[obstacle] > counts[cause]) {
 			cause = obstacle
 		}
 	}

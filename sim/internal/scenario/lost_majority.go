@@ -13,6 +13,7 @@ import (
 	offline "github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -81,6 +82,7 @@ func lostMajority(e *env) {
 	}
 
 	takeDown(e, survivor, killed)
+	survivor.JustifyRepair("recover the quorum", exempt.Node(lost[0]), exempt.ReplacedDisk)
 	// Run `pawl recover quorum`, which returns what it read from the survivor's disk.
 	recovered := survivor.RecoverQuorum(rng, imageBeforeUploads)
 	if e.Failed() {

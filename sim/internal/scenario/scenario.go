@@ -87,6 +87,7 @@ func Run(p *plan.Plan, load *workload.Set, faults *fault.Injector, visit func(ne
 
 	// The faults have ended, but the clients still run, as the unclean elections require. Drain stops them.
 	limit := e.DrainLimit()
+	fullCrash(e)
 	faults.StartRepairs()
 	uncleanFailover(e)
 	uncleanCompactedFailover(e)

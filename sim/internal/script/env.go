@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
+	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -64,6 +65,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.Observers = append(e.Observers, e.observers...)
 	if !e.unmodelled {
 		decision.Attach(e.Cluster)
+		resumption.Attach(e.Cluster)
 	}
 	e.conns = e.connect()
 	e.Boot()

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -49,6 +50,7 @@ func lossyTopic(s *Set) hooks {
 		repair: func() {
 			for i := range int32(lossyPartitions) {
 				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && needsOperator(s, p) {
+					justifyElection(s, s.Machine(p.Replicas[0]), p, "give %s a leader by an unclean election", exempt.Damage()...)
 					s.Lossy.Elect(i)
 				}
 			}
@@ -63,14 +65,23 @@ func lossyTopic(s *Set) hooks {
 	}
 }
 
-// needsOperator reports whether a partition without a leader needs a request for an unclean election. An unsynced one
-// does in a run with disk wipes, if all nodes are back and no eligible replica has its directory.
+// needsOperator reports whether a partition without a leader needs a request for an unclean election: all nodes are back,
+// and too few eligible replicas have their logs.
 func needsOperator(s *Set, p *metadata.Partition) bool {
-	if s.Config.LossyTopic() == swarm.Unsynced {
-		online := func(node metadata.NodeID) bool { return !s.Check.Newest().Offline(node, p) }
-		return !slices.ContainsFunc(p.ELR, online) && s.AllServing() && s.Config.IntervalMillis(swarm.Wipe) > 0
+	online := slices.DeleteFunc(slices.Clone(p.ELR), func(node metadata.NodeID) bool { return s.Check.Newest().Offline(node, p) })
+	switch s.Config.LossyTopic() {
+	case swarm.Unsynced:
+		return s.AllServing() && len(online) == 0 && s.Config.IntervalMillis(swarm.Wipe) > 0
+	case swarm.UncleanByOperator:
+		return s.AllServing() && (len(online) <= int(p.Quorum.MaxBehind) || s.AnyReplicaOffline(p))
 	}
-	return s.Config.LossyTopic() == swarm.UncleanByOperator
+	return false
+}
+
+// justifyElection is JustifyRepair for a partition, whose name completes the description.
+func justifyElection(s *Set, m *cluster.Machine, p *metadata.Partition, description string, justifications ...exempt.Name) {
+	name := cluster.PartitionName(s.Check.Newest(), p)
+	m.JustifyRepair(fmt.Sprintf(description, name), exempt.Partition(name), justifications...)
 }
 
 func newLossyTopic(s *Set) kafka.NewTopic {
@@ -144,6 +155,7 @@ func electLossyReplicas(s *Set, name string, elect func(index int32, node metada
 			switch {
 			case replica.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
+				justifyElection(s, m, p, "choose between the diverged logs of %s", append(exempt.Damage(), exempt.LateReplica)...)
 				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
 				if !slices.Contains(p.Replicas, m.NodeID()) { // a reassignment has removed it
 					candidates[0] = p.Leader
@@ -154,6 +166,7 @@ func electLossyReplicas(s *Set, name string, elect func(index int32, node metada
 			// log, but leaves this case to an election.
 			case isOfflineSoleISR && len(followers) > 0 && s.HealsFiles() && s.Check.WasAltered(m.Index):
 				s.Count("operator: replaced an offline leader")
+				justifyElection(s, m, p, "replace it as the leader of %s", exempt.AlteredFiles)
 				elect(replica.Index, followers[rng.IntN(len(followers))])
 			}
 		}
@@ -180,8 +193,7 @@ func (s *Set) confirmLeaders() {
 				continue
 			}
 			if !slices.Contains(p.Replicas, m.NodeID()) || replica.Diverged != "" && !s.mustRejoinAlone(m, p) {
-				m.NoteOperatorStep(fmt.Sprintf("drop its diverged records of %s-%d by an unclean election of the leader",
-					replica.Topic, replica.Index))
+				justifyElection(s, m, p, "drop its diverged records of %s by an unclean election of the leader", exempt.LateReplica)
 				s.Count("operator: confirmed an unverified leader")
 				req := producer.UncleanElection(history.Partition{Topic: replica.Topic, Index: replica.Index}, metadata.NoNode)
 				// The request names no node, since it may arrive after a change of leader.

@@ -6,6 +6,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
 	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
+	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -49,6 +50,9 @@ func Attach(c *cluster.Cluster) []Checker {
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)
+	}
+	if c.Scenario != nil || !isLarge(c) {
+		resumption.Attach(c)
 	}
 	// These two read all partitions, and need each decision in one log entry. Neither suits a large cluster.
 	if !isLarge(c) {
