@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -42,6 +43,10 @@ func (n *Node) openPartitions() {
 	n.dirs.MarkMissingLogs(c.image())
 	for p := range c.image().PartitionsOf(n.cfg.ID) {
 		n.assignPartition(p)
+	}
+	if wait := n.Quorum().ExpiredWait(); wait != nil {
+		isAbsent := func(node metadata.NodeID) bool { return slices.Contains(wait.Voters, quorum.NodeID(node)) }
+		n.partitionTable.CreditWait(isAbsent, wait.Until.Sub(wait.Since))
 	}
 	// Delete the logs of deleted topics, and of replicas that have left this node.
 	n.dirs.DeleteStrayLogs(c.image())

@@ -86,7 +86,6 @@ func (n *Node) finishRecovery() {
 	}
 	if n.phase != stopped {
 		n.phase = joining
-		n.partitionTable.BeginJoin(n.env.Clock.Now())
 		n.restoreCluster(recoveries[0], topics, clean)
 	}
 }

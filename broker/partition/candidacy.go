@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"log/slog"
 	"slices"
 	"time"
@@ -33,34 +32,42 @@ type candidacies struct {
 	pending  []candidacy // oldest first
 	reportAt clock.Instant
 	warned   bool // the wait for a leader has been logged
-	// joinBegan is when the node had recovered its logs, and joinEnded when it got its first partition, or 0.
-	joinBegan, joinEnded clock.Instant
 }
 
-// BeginJoin reports that the node has recovered its logs, and now waits for a controller.
-func (t *Table) BeginJoin(now clock.Instant) { t.candidacies.joinBegan = now }
+// BeginJoin has no effect.
+//
+// Deprecated: Use CreditWait.
+func (t *Table) BeginJoin(clock.Instant) {}
 
-// A candidacy is one such partition, with the leaderless state and the time at which it began.
+// CreditWait reports that this node has already waited for some absent voters. That time counts for each leaderless
+// partition in which an election needs all the other eligible replicas, and so cannot pass over one that runs.
+func (t *Table) CreditWait(isAbsent func(metadata.NodeID) bool, waited time.Duration) {
+	for i, cand := range t.candidacies.pending {
+		others := slices.DeleteFunc(slices.Clone(cand.state.ELR), isAbsent)
+		if len(others) <= int(cand.state.Quorum.MaxBehind)+1 {
+			t.candidacies.pending[i].waited += waited
+		}
+	}
+}
+
+// A candidacy is one such partition, with its leaderless state.
 type candidacy struct {
 	partition *local.Partition
 	state     *metadata.Partition
-	since     clock.Instant
+	// waited is the time for which the partition had waited for other replicas at countedAt. Time without a
+	// controller does not count, since no replica can report then.
+	waited    time.Duration
+	countedAt clock.Instant
 }
 
 // onAssign begins a candidacy if a partition's next state calls for one. It must be called before the
 // replica applies that state.
 func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
 	becomesLeaderless := next.Leader == metadata.NoNode && next.LeaderEpoch > p.Replica.Epoch()
-	c.joinEnded = cmp.Or(c.joinEnded, now)
 	if !becomesLeaderless {
 		return
 	}
-	since := now
-	// After a crash of all nodes, the voters have already waited for the absent ones while this node tried to join.
-	if slices.Contains(next.Restarted, c.Node.Self) {
-		since = now.Add(c.joinBegan.Sub(c.joinEnded))
-	}
-	c.pending = append(c.pending, candidacy{p, next, since})
+	c.pending = append(c.pending, candidacy{partition: p, state: next, countedAt: now})
 	c.reportAt = now
 }
 
@@ -72,9 +79,14 @@ func (c *candidacies) report(at Moment, out *Out) {
 	})
 	logs := make([]candidate.Log, 0, len(c.pending))
 	interval := reportInterval
-	for _, cand := range c.pending {
+	for i := range c.pending {
+		cand := &c.pending[i]
+		if c.MetadataRecent(at.Now) {
+			cand.waited += at.Now.Sub(cand.countedAt)
+		}
+		cand.countedAt = at.Now
 		if p := cand.partition; p.OfflineErr == nil && p.Replica.InFlight() == 0 {
-			logs = append(logs, cand.describeLog(at.Now))
+			logs = append(logs, cand.describeLog())
 		} else if p.OfflineErr == nil {
 			interval = busyReportInterval
 		}
@@ -90,7 +102,7 @@ func (c *candidacies) report(at Moment, out *Out) {
 	i := slices.IndexFunc(c.pending, func(cand candidacy) bool {
 		return slices.Contains(candidate.Nodes(cand.state), c.Node.Self)
 	})
-	if i >= 0 && !c.warned && at.Now.Sub(c.pending[i].since) >= candidacyWarnAfter {
+	if i >= 0 && !c.warned && c.pending[i].waited >= candidacyWarnAfter {
 		first := c.pending[i]
 		c.warned = true
 		first.partition.Log(out, slog.LevelWarn,
@@ -99,7 +111,7 @@ func (c *candidacies) report(at Moment, out *Out) {
 	}
 }
 
-func (c candidacy) describeLog(now clock.Instant) candidate.Log {
+func (c candidacy) describeLog() candidate.Log {
 	p, r := c.partition, &c.partition.Replica
 	last := replica.EpochStart{Epoch: record.NoEpoch}
 	if epochs := r.Epochs(); len(epochs) > 0 {
@@ -107,7 +119,7 @@ func (c candidacy) describeLog(now clock.Instant) candidate.Log {
 	}
 	return candidate.Log{
 		ID: p.LogID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
-		Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: now.Sub(c.since),
+		Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: c.waited,
 	}
 }
 

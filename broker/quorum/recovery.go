@@ -59,6 +59,8 @@ type recovery struct {
 	queriesAreLate bool            // two election timeouts have passed since the start
 	// blockedSince is when this recovery became the only obstacle to forming a majority, or clock.Never.
 	blockedSince clock.Instant
+	// expired is the wait after which step 1 gave up on absent voters, or nil.
+	expired *Wait
 
 	// held is the latest message of a leader that admit has kept from raft. retryHeld is set when a response
 	// arrives or step 1 ends. The message is then tried again, so that the node need not wait for the next
@@ -248,6 +250,7 @@ func (r *recovery) checkResponses(out *Out) (summary responseSummary, done bool)
 		return summary, false
 	}
 	assert.Reached("quorum: recovery stopped waiting for absent voters")
+	r.expired = r.wait()
 	r.self.warnWithDetail(r.self.cfg.ID, warnWaitExpired, fmt.Sprintf("no response from voters %v", summary.absent), out)
 	return summary, true
 }
@@ -390,6 +393,9 @@ type Wait struct {
 
 // Wait returns what this node waits for. It is nil unless that wait is all that prevents a majority.
 func (q *Quorum) Wait() *Wait { return q.recovery.wait() }
+
+// ExpiredWait returns the wait after which this process went on without some absent voters, or nil.
+func (q *Quorum) ExpiredWait() *Wait { return q.recovery.expired }
 
 func (r *recovery) wait() *Wait {
 	if r.forks.fork != nil || r.phase == recovered || r.blockedSince == clock.Never {

@@ -31,7 +31,7 @@ type Log struct {
 	LastEpoch                 record.LeaderEpoch
 	LastEpochStart            record.Offset
 	Start, HighWatermark, End record.Offset
-	// LeaderlessFor is how long this process has known the partition to be without a leader.
+	// LeaderlessFor is how long this process has waited for the other replicas of the leaderless partition.
 	LeaderlessFor time.Duration
 }
 

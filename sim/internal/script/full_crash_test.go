@@ -1,0 +1,151 @@
+package script
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/sim/swarm"
+)
+
+const recoveryWait = 45 * time.Second
+
+func (e *env) isLeaderless() bool { return e.partition().Leader == metadata.NoNode }
+
+func inEachCommitMode(t *testing.T, f func(e *env, mode string)) {
+	for _, mode := range commitModes {
+		t.Run(mode, func(t *testing.T) { mustPlay(t, func(e *env) { f(e, mode) }) })
+	}
+}
+
+func TestTwoReplicasThatReturnAreCompared(t *testing.T) {
+	for _, replicas := range [][]node{{1, 2, 3}, {2, 1, 3}} {
+		inEachCommitMode(t, func(e *env, mode string) {
+			e.bootWithCommit(3, mode)
+			e.create(topic, 1, replicas...)
+			e.produce(acksAll, message{})
+			e.RunFor(time.Second)
+			e.kill(replicas[1:]...)
+			e.produce(1, message{})
+			e.kill(replicas[0])
+			e.start(1, 2)
+			e.RunFor(recoveryWait)
+			e.settle()
+			e.requireEqual("the offset after the longer log", e.produce(acksAll, message{}).BaseOffset, 2)
+		})
+	}
+}
+
+func TestWaitForLateControllersTrustsNoOldCopy(t *testing.T) {
+	for _, restored := range []node{2, 3, 4} {
+		inEachCommitMode(t, func(e *env, mode string) {
+			e.config.MinISR, e.config.Commit = 2, swarm.QuorumByDefault
+			e.boot(4, 1, metadata.Config{Name: metadata.CommitConfig, Value: mode})
+			e.create(topic, 1, 2, 3, 4)
+			e.produce(acksAll, message{})
+			old := e.Machine(restored).Disk.Contents()
+			e.produce(acksAll, message{})
+			e.kill(e.NodeIDs()...)
+			e.Machine(restored).ReplaceFiles(0, old)
+			e.start(2, 3, 4)
+			e.RunFor(recoveryWait + time.Second)
+			e.start(1)
+			e.settle()
+			e.requireEqual("the epoch of an unverified election", e.partition().UnverifiedEpoch, 0)
+			e.requireEqual("the offset after the acknowledged records", e.produce(acksAll, message{}).BaseOffset, 2)
+		})
+	}
+}
+
+// restartOneOfTwo leaves the replica on node 2 waiting for that on node 3, which has one more record.
+func (e *env) restartOneOfTwo() {
+	e.config.MinISR = 2
+	e.boot(3, 1)
+	e.create(topic, 1, 3, 2)
+	e.produce(acksAll, message{})
+	e.kill(2)
+	e.produce(1, message{})
+	e.kill(3)
+	e.settle()
+	e.start(2)
+	e.never(5*time.Second, "a leader is elected", func() bool { return !e.isLeaderless() })
+}
+
+func TestRecoveryWaitPausesWithoutAController(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.restartOneOfTwo()
+		e.kill(1)
+		e.start(3)
+		e.RunFor(recoveryWait)
+		unblock := e.block(3, 1) // node 2 reports first
+		e.start(1)
+		e.RunFor(3 * time.Second)
+		unblock()
+		e.settle()
+		e.requireEqual("the offset after the longer log", e.produce(acksAll, message{}).BaseOffset, 2)
+	})
+}
+
+func TestRecoveryWaitContinuesUnderANewController(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.restartOneOfTwo()
+		e.RunFor(recoveryWait - 10*time.Second)
+		e.kill(1)
+		e.RunFor(10 * time.Second)
+		e.start(1)
+		e.await("a leader is elected", func() bool { return !e.isLeaderless() })
+	})
+}
+
+func TestSoleReplicaDoesNotWaitTwiceForAVoter(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 3)
+		e.create(topic, 1, 3, 2)
+		e.produce(acksAll, message{})
+		e.kill(1, 2, 3)
+		e.start(1, 2)
+		e.RunFor(recoveryWait)
+		e.await("the replica is elected", func() bool { return e.partition().Leader == 2 })
+	})
+}
+
+func requireViolation(t *testing.T, check string, f func(*env)) {
+	t.Helper()
+	if v := play(script{"a check", f}, 1).Check.First(); v == nil || v.Check != check {
+		t.Errorf("got %+v, want a violation of %q", v, check)
+	}
+}
+
+func TestOnlyALateReplicaJustifiesAChoiceOfLogs(t *testing.T) {
+	repairAfter := func(absence time.Duration) func(*env) {
+		return func(e *env) {
+			e.restartOneOfTwo()
+			e.RunFor(absence)
+			e.start(3)
+			e.RunFor(cluster.HealLimit)
+			e.Machine(3).JustifyRepair("choose a log", exempt.Partition(firstPartition), exempt.LateReplica)
+		}
+	}
+	mustPlay(t, repairAfter(recoveryWait))
+	requireViolation(t, "intact disks need no operator", repairAfter(0))
+}
+
+func TestStoppedPartitionIsAViolationOnlyWithEnoughReplicas(t *testing.T) {
+	// Node 3 loses its requests to the leader, which no fault explains.
+	stall := func(down ...node) func(*env) {
+		return func(e *env) {
+			e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 1000
+			e.boot(4, 1)
+			e.create(topic, 1, 2, 3, 4)
+			e.kill(3, 4)
+			e.settle()
+			e.Intercept = func(r cluster.PeerRequest) bool { return r.To.NodeID() == 2 && r.From.NodeID() == 3 }
+			e.start(without(e.NodeIDs(), down...)...)
+			e.RunFor(cluster.HealLimit)
+		}
+	}
+	requireViolation(t, "intact partitions resume in time", stall(4))
+	mustPlay(t, stall(3, 4))
+}
