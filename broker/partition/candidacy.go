@@ -67,6 +67,10 @@ func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now
 	if !becomesLeaderless {
 		return
 	}
+	// A replica that an earlier unverified election has passed over may have records that the eligible ones lack.
+	if !slices.Contains(next.ELR, c.Node.Self) && !isUncompared(p, next) {
+		p.EnsureRare().IneligibleEpoch = next.LeaderEpoch
+	}
 	c.pending = append(c.pending, candidacy{partition: p, state: next, countedAt: now})
 	c.reportAt = now
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
@@ -162,17 +161,6 @@ func (m *Machine) logOffline(id storage.LogID) bool {
 func (c *Cluster) AnyReplicaOffline(p *metadata.Partition) bool {
 	return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool {
 		return c.Machine(n).logOffline(storage.LogID{Topic: p.Topic, Partition: p.Index})
-	})
-}
-
-// AnyReplicaDiverged reports whether a running follower keeps records of a partition that its leader lacks.
-func (c *Cluster) AnyReplicaDiverged(p *metadata.Partition) bool {
-	isDiverged := func(r telemetry.Partition) bool {
-		return r.TopicID == p.Topic && r.Index == p.Index && r.Diverged != ""
-	}
-	return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool {
-		m := c.Machine(n)
-		return m.Serving() && slices.ContainsFunc(m.Node.Sample(telemetry.WithPartitions).Partitions, isDiverged)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/journaldir"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -60,12 +61,14 @@ func (m *Machine) mountJournalVolume() {
 	m.cluster.Check.JournalVolumeHidden(m.Index, m.volumeHidden)
 	if m.volumeHidden {
 		m.HasMountedLate = true
+		m.cluster.Exempt.Grant(exempt.FailedDisk, exempt.Node(m.NodeID()))
 		m.cluster.Kernel.Trace.Line(m.Name, "journal volume not mounted")
 	}
 }
 
 // restartWithJournalVolume ends a late mount.
 func (m *Machine) restartWithJournalVolume() {
+	m.JustifyRepair("mount the journal volume and restart the node", exempt.Node(m.NodeID()), exempt.FailedDisk)
 	if m.Serving() && !m.Stopping && m.stream("mount by").IntN(2) == 0 {
 		m.Shutdown()
 		m.scheduleDiskRepair() // in case the shutdown does not finish

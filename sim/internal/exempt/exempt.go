@@ -34,7 +34,7 @@ const (
 	DelayStoreLimits Name = "delay-store-limits"
 	// DelayThrottle says that a replica outside the ISR may be waiting for a throttle.
 	DelayThrottle Name = "delay-throttle"
-	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or kept it from a start.
+	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or hidden a volume from a start.
 	FailedDisk Name = "failed-disk"
 	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
 	// stay unavailable, but must not serve anything wrong.

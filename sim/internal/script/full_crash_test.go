@@ -111,6 +111,34 @@ func TestSoleReplicaDoesNotWaitTwiceForAVoter(t *testing.T) {
 	})
 }
 
+func TestOnlyTheLateReplicaKeepsItsTail(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(4, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.produce(acksAll, message{})
+		// Two leaders in turn fail with a record of their own. The first does not become eligible.
+		for _, leader := range []node{2, 3} {
+			unblock := e.block(leader, without([]node{3, 4}, leader)...)
+			e.produce(1, message{})
+			e.Machine(leader).HeldDown = true
+			e.Machine(leader).PowerOff()
+			if leader == 3 {
+				e.kill(4)
+			}
+			e.settle()
+			unblock()
+		}
+		e.start(2, 4)
+		e.RunFor(recoveryWait)
+		e.settle()
+		e.start(3)
+		e.never(5*time.Second, "the late replica rejoins", func() bool { return e.inSync(3) })
+		e.requireEqual("the late replica's log end", e.replica(3).LogEnd, 2)
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+	})
+}
+
 func requireViolation(t *testing.T, check string, f func(*env)) {
 	t.Helper()
 	if v := play(script{"a check", f}, 1).Check.First(); v == nil || v.Check != check {

@@ -193,7 +193,12 @@ func (s *Set) confirmLeaders() {
 				continue
 			}
 			if !slices.Contains(p.Replicas, m.NodeID()) || replica.Diverged != "" && !s.mustRejoinAlone(m, p) {
-				justifyElection(s, m, p, "drop its diverged records of %s by an unclean election of the leader", exempt.LateReplica)
+				scope := exempt.Partition(cluster.PartitionName(image, p))
+				if slices.Contains(p.Replicas, m.NodeID()) && replica.SetAsideFailure == "" { // this very replica must have been late
+					scope.Node = m.NodeID()
+				}
+				m.JustifyRepair(fmt.Sprintf("drop its diverged records of %s by an unclean election of the leader", scope.Partition),
+					scope, exempt.LateReplica)
 				s.Count("operator: confirmed an unverified leader")
 				req := producer.UncleanElection(history.Partition{Topic: replica.Topic, Index: replica.Index}, metadata.NoNode)
 				// The request names no node, since it may arrive after a change of leader.

@@ -20,6 +20,7 @@ type RareState struct {
 	AwaitsDisk        bool                 // the follower asks for no more records until its disk has caught up
 	Retained          *RetainedRange       // committed records that the leader lacks, or nil
 	Tail              *DoubtfulTail        // see Partition.DoubtfulTail
+	IneligibleEpoch   record.LeaderEpoch   // the latest epoch without a leader in which this process was no candidate, or 0
 	confirmations     *LeaderConfirmations // confirmations by other replicas that this broker leads
 	PendingCompaction storage.Compaction   // compaction state once the appends in flight are done
 	UnflushedRecords  int64                // records appended since flush.messages was last reached

@@ -1,6 +1,8 @@
 package resumption
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -41,9 +43,10 @@ func (c *checker) checkUnverifiedElection(p *metadata.Partition) {
 		}
 	}
 	name := cluster.PartitionName(c.image, p)
-	punctual := count(p.ELR, func(node metadata.NodeID) bool {
+	isPunctual := func(node metadata.NodeID) bool {
 		return c.isUp(node) && c.nodes[node-1].steadySince.Add(c.joinTime()) < deadline
-	})
+	}
+	punctual := count(p.ELR, isPunctual)
 	needed := min(int(p.Quorum.MaxBehind)+2, len(p.ELR))
 	if p.Quorum.LostUnsynced {
 		needed = len(p.ELR)
@@ -56,6 +59,16 @@ func (c *checker) checkUnverifiedElection(p *metadata.Partition) {
 		c.Check.Violate(checkWait, "%s: a restarted replica is trusted, although %d eligible replicas returned in time: %v",
 			name, punctual, p)
 	default:
-		c.Exempt.Grant(exempt.LateReplica, exempt.Partition(name))
+		// A punctual replica that was not eligible must rejoin by itself, unless it restarts first.
+		isFirst := p.UnverifiedEpoch == 0 && c.image.FeatureLevel() >= metadata.LevelClusterDefaults
+		for _, node := range c.NodeIDs() {
+			scope := exempt.Scope{Node: node, Partition: name}
+			isIneligible := slices.Contains(p.Replicas, node) && !slices.Contains(slices.Concat(p.ELR, p.Adding), node)
+			if s := &c.nodes[node-1]; isFirst && isIneligible && isPunctual(node) {
+				s.lateAfterRestart = append(s.lateAfterRestart, scope)
+			} else {
+				c.Exempt.Grant(exempt.LateReplica, scope)
+			}
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 )
@@ -36,6 +37,8 @@ type nodeState struct {
 	// startedAt is when the latest process started, and registeredStart when the one in the metadata did.
 	startedAt, registeredStart clock.Instant
 	diskErrors                 int64
+	// lateAfterRestart has the replicas that get exempt.LateReplica when the node next starts.
+	lateAfterRestart []exempt.Scope
 }
 
 // Attach adds the checker to a cluster that has not booted.
@@ -48,7 +51,11 @@ func Attach(c *cluster.Cluster) {
 // Starting implements cluster.Observer.
 func (c *checker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	c.settings = cfg.Broker
-	c.nodes[m.Index].startedAt, c.nodes[m.Index].steadySince = c.Kernel.Now(), c.Kernel.Now()
+	s := &c.nodes[m.Index]
+	s.startedAt, s.steadySince = c.Kernel.Now(), c.Kernel.Now()
+	for _, scope := range s.lateAfterRestart {
+		c.Exempt.Grant(exempt.LateReplica, scope)
+	}
 }
 
 // Stepped implements cluster.Observer.

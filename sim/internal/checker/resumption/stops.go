@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
@@ -118,7 +119,15 @@ func (c *checker) excusesStop(name history.Partition, p *metadata.Partition) boo
 	if c.Controller() == nil {
 		return c.Exempt.Excuses(exempt.Anywhere(), exempt.Damage()...)
 	}
-	return c.excusesDamage(name, p.Replicas) || c.AnyReplicaDiverged(p) && c.Exempt.Excuses(exempt.Partition(name), exempt.LateReplica)
+	return c.excusesDamage(name, p.Replicas) || slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
+		return hasDiverged(c.Machine(node), p) && c.Exempt.Excuses(exempt.Scope{Node: node, Partition: name}, exempt.LateReplica)
+	})
+}
+
+func hasDiverged(m *cluster.Machine, p *metadata.Partition) bool {
+	return m.Serving() && slices.ContainsFunc(m.Node.Sample(telemetry.WithPartitions).Partitions, func(r telemetry.Partition) bool {
+		return r.TopicID == p.Topic && r.Index == p.Index && r.Diverged != ""
+	})
 }
 
 func (c *checker) excusesDamage(name history.Partition, replicas []metadata.NodeID) bool {
