@@ -39,8 +39,14 @@ func (f *follower) truncate(p *local.Partition, resp *wire.FetchedPartition, at 
 	// Compaction cannot be undone, so the log may have to be fetched again. That is allowed only if the replica cannot be elected.
 	// The gap batches of a mirror raise Reach too, although no compaction relies on the records before them.
 	onlyGaps := p.Topic.Config.Mirrored && !p.Topic.Config.Compact && expectedCompaction(p).Clean == 0 && f.table.cleaner.PassLimit(p) <= 0
-	if p.OutsideISRAndELR && !onlyGaps && f.compactionReliesOnTail(p, end) {
+	undoesCompaction := p.OutsideISRAndELR && !onlyGaps && f.compactionReliesOnTail(p, end)
+	if undoesCompaction {
 		assert.Reached("partition: truncation below compacted records")
+	}
+	// A truncation below the log start offset may leave no leader epoch. Every leader would then take the log for a
+	// prefix of its own, although the producers of the deleted records may belong to a lost history.
+	losesAllEpochs := p.OutsideISRAndELR && end < p.Replica.LogStart() && p.Replica.EpochOf(end-1) == record.NoEpoch
+	if undoesCompaction || losesAllEpochs {
 		p.EnsureRare().StartedIn = nil
 		f.table.submit(p, job.Reset{Log: p.LogID(), Start: resp.LogStart}, out)
 		return

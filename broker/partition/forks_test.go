@@ -114,6 +114,39 @@ func TestGeneratedTruncationsBelowTheLogStart(t *testing.T) {
 	}, "lower log start")
 }
 
+func TestEmptiedFollowerKeepsOnlyVerifiableProducers(t *testing.T) {
+	statetest.Check(t, 1, func(c *statetest.Case) {
+		f := newForks(c, true, "delete")
+		emptied, forked, inSync := f.nodes[0], f.nodes[1], f.nodes[2]
+		f.elect(forked)
+		for range 4 {
+			f.write(0)
+		}
+		for range 2 { // the deletion leaves only the second epoch in the cache
+			f.elect(emptied)
+			f.write(1)
+		}
+		f.commitTo(emptied.log.end())
+		f.catchUp(inSync)
+		f.deleteBelow(emptied.log.end())
+
+		f.elect(inSync)
+		f.restart(emptied)
+		f.catchUp(emptied)
+		p := emptied.partition()
+		c.Require(p.Replica.Empty(), "the follower refetches its log after a clean election")
+		c.Require(p.Producers.Status(1) == inSync.log.status(1), "the follower loses a producer after a clean election")
+
+		f.elect(forked)
+		f.catchUp(emptied)
+		f.restart(emptied)
+		for id := range forkProducers {
+			got, want := emptied.partition().Producers.Status(id), forked.log.status(id)
+			c.Require(got == want, "producer %d is %+v after an unclean election, want %+v", id, got, want)
+		}
+	})
+}
+
 // assign gives a node the partition's state.
 func (f *forks) assign(n *forkNode, recovered *storage.RecoveredLog) {
 	state := f.state
@@ -362,12 +395,16 @@ func (f *forks) rejectWrites() {
 }
 
 func (f *forks) deleteRecords() {
-	if n, p := f.leader, f.leader.partition(); f.deletes {
-		offset := statetest.Between(f.Case, p.View.Start(), p.Replica.HighWatermark())
-		f.Logf("  below %d", offset)
-		topic := kmsg.DeleteRecordsRequestTopic{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: int64(offset)}}}
-		req := &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{topic}}
-		n.table.DeleteRecords(wire.Caller{}, &wire.Request{Body: req, Peer: wire.NoPeer}, n.at, &n.out)
-		n.run()
+	if p := f.leader.partition(); f.deletes {
+		f.deleteBelow(statetest.Between(f.Case, p.View.Start(), p.Replica.HighWatermark()))
 	}
+}
+
+func (f *forks) deleteBelow(offset record.Offset) {
+	n := f.leader
+	f.Logf("  below %d", offset)
+	topic := kmsg.DeleteRecordsRequestTopic{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: int64(offset)}}}
+	req := &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{topic}}
+	n.table.DeleteRecords(wire.Caller{}, &wire.Request{Body: req, Peer: wire.NoPeer}, n.at, &n.out)
+	n.run()
 }
