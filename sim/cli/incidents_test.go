@@ -79,7 +79,7 @@ func TestIncidentsNameTheFragileTopicsOfALargeLayout(t *testing.T) {
 }
 
 func TestUnfinishedIncidentIsUnknown(t *testing.T) {
-	out := requireOutput(t, 1, "0 passed the checks, 0 failed, 1 unknown", "incidents", "--scenario", zoneOutage, "kill/node-4", "--cpu-limit", "1ms")
+	out := requireOutput(t, 1, "0 within pawl's guarantees, 0 failed, 1 unknown", "incidents", "--scenario", zoneOutage, "kill/node-4", "--cpu-limit", "1ms")
 	if strings.Contains(out, "No topic") {
 		t.Errorf("a claim without a run: %s", out)
 	}
@@ -90,8 +90,8 @@ func TestIncidentsAreComparedWithTheAcceptedResults(t *testing.T) {
 	file := writeScenario(t, "")
 	args := []string{"incidents", name, "--accepted", file}
 	requireOutput(t, 1, "add one with --tighten", args...)
-	requireOutput(t, 0, "1 passed", append(args, "--tighten")...)
-	requireOutput(t, 0, "1 passed", args...)
+	requireOutput(t, 0, "0 failed", append(args, "--tighten")...)
+	requireOutput(t, 0, "0 failed", args...)
 	if err := os.WriteFile(file, []byte(name+" 0 0 0 0 0 0 0 0 0 - # too strict"), 0o644); err != nil {
 		t.Fatal(err)
 	}

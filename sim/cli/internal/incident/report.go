@@ -40,10 +40,10 @@ func (rep *Report) count(matches func(Result) bool) (n int) {
 	return n
 }
 
-// summary returns the opening sentences.
+// summary returns the sentences that follow the alerts.
 func (rep *Report) summary() []string {
 	unknown, failed := rep.count(func(r Result) bool { return r.Verdict == Unknown }), rep.count(Result.Failed)
-	lines := []string{fmt.Sprintf("Incidents: %d passed the checks, %d failed, %d unknown.", len(rep.Incidents)-failed, failed-unknown, unknown)}
+	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed, failed-unknown, unknown)}
 	if n := rep.count(Result.examinesTopics); n > 0 && failed == 0 && len(rep.Findings) == 0 {
 		lines = append(lines, fmt.Sprintf("No topic stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
 	}
@@ -93,7 +93,8 @@ func (rep *Report) figures() film.Table {
 
 // Text returns the report for a terminal.
 func (rep *Report) Text() string {
-	return fmt.Sprintf("%s\n%s\n%s\n", strings.Join(rep.summary(), "\n"), pages.FormatTables(append(rep.alerts(), rep.figures())), legend)
+	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{pages.FormatTables([]film.Table{rep.figures()}), legend})
+	return strings.TrimSpace(strings.Join(parts, "\n")) + "\n"
 }
 
 //go:embed page.html
