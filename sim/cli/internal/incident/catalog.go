@@ -11,7 +11,8 @@ import (
 var required = []string{
 	"three-isr/kill/all/2s/one-lost", "three-quorum/kill/all/2s/one-lost", "dedicated-isr/power-off/all/2s/one-lost",
 	"three-isr/stop/voter+voter/2s/after-loss", "three-quorum/stop/voter+voter/2s/after-loss",
-	"three-isr/drop-large/all/lasting", "three-quorum/drop-large/all/lasting", "dedicated-isr/pause/controller+voter/12s",
+	"three-isr/drop-large/all/lasting", "dedicated-isr/drop-large/brokers/lasting", "dedicated-quorum/drop-large/brokers/lasting",
+	"dedicated-isr/pause/controller+voter/12s",
 	"three-isr/drop-large/controller/12s/acks-1", "three-isr/drop-large/voter/12s/acks-1", "dedicated-quorum/drop-large/broker/12s/acks-1",
 	"three-isr/drop-large/voter/lasting", "three-isr/drop-large/controller/lasting", "three-isr/cut/voter/lasting",
 	"three-isr/power-off/all/2s", "three-quorum/power-off/all/2s", "three-isr/stop/all/2s/in-turn", "three-quorum/stop/all/2s/in-turn",

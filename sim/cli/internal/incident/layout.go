@@ -33,7 +33,7 @@ const (
 	oneNode scope = iota
 	oneZone
 	twoNodes
-	allNodes
+	manyNodes
 )
 
 // Builtin returns the built-in layouts.
@@ -144,7 +144,10 @@ func (l *Layout) chooseVictims(nodeName func(int) string, zoneName func(string) 
 			}
 		}
 	}
+	if brokers := s.Brokers(); len(brokers) > 2 && len(brokers) < len(all) {
+		add("brokers", manyNodes, brokers...)
+	}
 	if len(all) > 2 {
-		add("all", allNodes, all...)
+		add("all", manyNodes, all...)
 	}
 }
