@@ -143,7 +143,7 @@ playground: build ## build the browser playground, a static site, into docs/play
 	@$(call again,.ci/playground docs/playground)
 
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-mutants check vet vet-platforms staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
+.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-incidents tighten-incidents test-mutants check vet vet-platforms staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
 test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
 	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
@@ -156,7 +156,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS)" kafka-tests-sample test-kerberos monitoring test-outages \
 		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
-		test-sim test-seeds test-harm
+		test-sim test-seeds test-incidents test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests race-hosts upgrade test-packaging test-image test-helm avro-oracle test-azure \
@@ -194,6 +194,13 @@ test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and pri
 	@first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1)); \
 	echo "fresh seeds of the simulator: $$seeds"; \
 	bin/pawlsim sweep --once --seeds $$seeds || { printf '\nTo repeat this: bin/pawlsim sweep --once --seeds %s\n' $$seeds >&2; exit 1; }
+
+test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
+	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
+
+tighten-incidents: bin/pawlsim ## write new and improved results to sim/incidents.txt, and to the manual's table
+	bin/pawlsim incidents --accepted sim/incidents.txt --tighten $(INCIDENTS)
+	$(GOTEST) -count=1 ./sim/cli/internal/incident -run Accepted -rewrite
 
 test-harm: build ## the promises alone must kill a mutant for each kind of harm (CI_HARM)
 	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))

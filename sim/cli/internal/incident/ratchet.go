@@ -111,7 +111,11 @@ func (r *Ratchet) lookUp(name string) (accepted, bool) {
 // exceeds returns the columns in which f is worse than limit by more than the tolerance.
 func (f *Figures) exceeds(limit *Figures) (worse []int) {
 	for i, c := range columns {
-		if f[i] > limit[i]+c.tolerance {
+		tolerance := c.tolerance
+		if i > transact { // large counts vary more, unlike long outages, which timeouts determine
+			tolerance += limit[i] / 4
+		}
+		if f[i] > limit[i]+tolerance {
 			worse = append(worse, i)
 		}
 	}

@@ -53,6 +53,14 @@ func TestRatchet(t *testing.T) {
 	}
 }
 
+func TestOnlyCountsHaveARelativeTolerance(t *testing.T) {
+	limit := Figures{produceAll: 48, lost: 48, elections: 2}
+	got := Figures{produceAll: 55, lost: 55, elections: 3, repairs: 1}
+	if worse := got.exceeds(&limit); !reflect.DeepEqual(worse, []int{produceAll, elections, repairs}) {
+		t.Errorf("the worse columns are %v", worse)
+	}
+}
+
 func TestLooseningTakesAReason(t *testing.T) {
 	loosened := strings.Replace(acceptingTwenty().String(), " 20 ", " 30 ", 1)
 	if _, err := ParseRatchet(loosened); err == nil {

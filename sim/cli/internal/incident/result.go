@@ -52,11 +52,11 @@ var columns = [...]struct {
 }{
 	produceAll:  {"acks=all", "produce_acks_all_s", 2},
 	produceOne:  {"acks=1", "produce_acks_1_s", 2},
-	consume:     {"consume", "consume_s", 3},
+	consume:     {"consume", "consume_s", 2},
 	transact:    {"transact", "transact_s", 3},
 	stuck:       {"stuck", "stuck_partitions", 0},
-	lost:        {"lost", "lost", 4},
-	elections:   {"elections", "elections", 2},
+	lost:        {"lost", "lost", 3},
+	elections:   {"elections", "elections", 0},
 	controllers: {"controllers", "controller_elections", 1},
 	repairs:     {"repairs", "repairs", 0},
 }
