@@ -40,7 +40,7 @@ func TestAcceptedResultsAreThoseOfTheBuiltinSet(t *testing.T) {
 		delete(accepted, name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(accepted)) {
-		t.Errorf("%s no longer runs; add it to the required incidents, or delete its line", name)
+		t.Errorf("%s no longer runs; add it to the additional incidents, or delete its line", name)
 	}
 }
 
@@ -58,7 +58,8 @@ var kinds = []struct{ title, patterns, rule string }{
 	{"All nodes lose power for 2 s", "three-isr/power-off/all/2s three-quorum/power-off/all/2s", "the replicas compare their logs"},
 	{"One of three nodes stays down while others restart", "kill/all/2s/one-lost stop/voter+voter/2s/after-loss", "[`pawl.recovery.wait.ms`](../applications/guarantees.md#one-nodes-files)"},
 	{"All three brokers lose power for 50 s beside dedicated controllers, and one stays down", "dedicated-isr/power-off/brokers/50s/one-lost",
-		"the same wait, after which the former leader may count as diverged and [need an operator](disaster-recovery.md#a-replica-has-diverged)"},
+		"the same wait, from their return"},
+	{"All five nodes crash, and one of the three voters stays down", "voter-lost", "the voters wait, and with quorum commit the partitions then wait again"},
 }
 
 func TestManualHasTheAcceptedResults(t *testing.T) {

@@ -19,6 +19,10 @@ var required = []string{
 	"five-isr/power-off/controller-zone/lasting", "five-quorum/power-off/controller-zone/lasting",
 }
 
+// additional names further incidents. Add new ones here: unlike the required ones they do not count towards the pairs, so
+// they displace no incident that has an accepted result.
+var additional = []string{"five-isr/kill/all/2s/voter-lost", "five-quorum/kill/all/2s/voter-lost"}
+
 // Select returns the single faults of some layouts and, with pairs, incidents that have every pair of the choices.
 // Patterns narrow that set. A pattern is some parts of a name, or the name of any incident, even outside the set.
 func Select(layouts []*Layout, pairs bool, patterns []string) ([]Incident, error) {
@@ -29,6 +33,9 @@ func Select(layouts []*Layout, pairs bool, patterns []string) ([]Incident, error
 	}
 	if pairs {
 		coverPairs(all, chosen)
+		for i, in := range all {
+			chosen[i] = chosen[i] || slices.Contains(additional, in.Name())
+		}
 	}
 	if len(patterns) > 0 {
 		var err error
@@ -83,6 +90,9 @@ func product(layouts []*Layout) (all []Incident) {
 
 // pairs returns each pair of the incident's choices.
 func (in Incident) pairs() (pairs [][2]any) {
+	if in.variant == voterLost { // it has only one combination
+		return nil
+	}
 	shape, commit, _ := strings.Cut(in.layout.name, "-")
 	choices := []any{shape, commit, in.fault, in.victims.name, in.length, in.variant}
 	for i, a := range choices {

@@ -35,7 +35,7 @@ func TestBuiltinSetHasEveryPairAndEveryRequiredIncident(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range required {
+	for _, name := range slices.Concat(required, additional) {
 		if !slices.Contains(names, name) {
 			t.Errorf("%s is no incident", name)
 		}

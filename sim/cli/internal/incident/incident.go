@@ -29,6 +29,7 @@ const (
 	inTurn    variant = "in-turn"    // the victims fail one after another
 	oneLost   variant = "one-lost"   // they fail together, and the last never returns
 	afterLoss variant = "after-loss" // the last fails first and never returns, and then the others fail
+	voterLost variant = "voter-lost" // all nodes crash, and a voter that has replicas never returns
 	acksOne   variant = "acks-1"     // no client waits for replication, so no leader has a reason to hand over
 
 	// lasting is the length of a fault that never ends.
@@ -45,7 +46,7 @@ var (
 	lengths = []time.Duration{
 		lasting, 100 * time.Millisecond, 800 * time.Millisecond, 2 * time.Second, 8 * time.Second, 12 * time.Second, 42 * time.Second, 50 * time.Second,
 	}
-	variants = []variant{together, inTurn, oneLost, afterLoss, acksOne}
+	variants = []variant{together, inTurn, oneLost, afterLoss, voterLost, acksOne}
 )
 
 // Name returns the stable name, such as three-isr/kill/all/2s/one-lost.
@@ -71,6 +72,10 @@ func (in Incident) valid() bool {
 		return true
 	case in.variant == acksOne || in.victims.scope == oneNode:
 		return false
+	case in.variant == voterLost:
+		s := in.layout.scenario
+		isFullCrash := in.fault == scenariofile.Kill && in.victims.scope == manyNodes && in.length == 2*time.Second
+		return isFullCrash && s.Voters < len(s.Nodes) && len(s.Brokers()) == len(s.Nodes)
 	case in.variant == inTurn:
 		return len(in.victims.nodes) <= maxTurns
 	}
@@ -100,7 +105,7 @@ const (
 func (in Incident) patience() time.Duration {
 	hasOwnTimeouts := slices.ContainsFunc(in.layout.scenario.Settings, func(s scenariofile.Setting) bool { return strings.HasSuffix(s.Name, ".ms") })
 	switch {
-	case in.variant == oneLost || in.variant == afterLoss:
+	case in.variant == oneLost || in.variant == afterLoss || in.variant == voterLost:
 		return 110 * time.Second // the voters and the partitions may wait for the lost node one after the other
 	case in.single() && !in.fault.OnLinks() && !hasOwnTimeouts:
 		return 20 * time.Second // a failover takes at most an election and a session timeout
@@ -160,6 +165,9 @@ func (in Incident) events() (text string, end time.Duration) {
 	case oneLost:
 		add(0, lasting, nodes[last])
 		add(0, in.length, nodes[:last]...)
+	case voterLost:
+		add(0, lasting, s.Voters-1)
+		add(0, in.length, slices.Delete(slices.Clone(nodes), s.Voters-1, s.Voters)...)
 	case afterLoss:
 		add(0, lasting, nodes[last])
 		add(1, in.length, nodes[:last]...)
