@@ -111,6 +111,9 @@ func (f *follower) handleResponse(from metadata.NodeID, epoch record.LeaderEpoch
 		f.truncate(p, resp, at, out)
 	case missedTombstones(p, resp):
 		f.recopy(p, resp, out)
+	case f.copiedLostCompaction(p):
+		p.Log(out, slog.LevelInfo, "refetching a partly copied compacted log after unclean leader election")
+		f.reset(p, resp.LogStart, out)
 	default:
 		// This log is a prefix of the leader's.
 		if !p.Replica.Matched() && p.Replica.LogStart() < resp.LogStart {

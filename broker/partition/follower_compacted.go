@@ -16,6 +16,17 @@ func missedTombstones(p *local.Partition, resp *wire.FetchedPartition) bool {
 	return !p.Replica.Empty() && expectedCompaction(p).MissesTombstones(resp.Compaction, p.Replica.LogEnd())
 }
 
+// copiedLostCompaction reports whether the follower is partway through a compacted log from before an unclean election.
+// That compaction removed values in favor of later records, which the election may have given up.
+func (f *follower) copiedLostCompaction(p *local.Partition) bool {
+	r := &p.Replica
+	if r.Matched() || r.Empty() || !p.OutsideISRAndELR || expectedCompaction(p).Reach <= r.LogEnd() {
+		return false
+	}
+	state, ok := f.Image.Partition(p.Topic.ID, p.Index)
+	return ok && p.Topic.Config.Compact && r.EpochOf(r.LogEnd()-1) < state.UncleanEpoch
+}
+
 // recopy discards the log so that it is fetched again from the leader's log start.
 func (f *follower) recopy(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
 	assert.Reached("partition: compacted log copied again")

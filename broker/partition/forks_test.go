@@ -30,6 +30,8 @@ type forkNode struct {
 	log idealLog
 	// partial means that its producer state came from a log with deleted or compacted records.
 	partial bool
+	// truncatedCompacted means that this process has truncated a compacted log.
+	truncatedCompacted bool
 	// compactedSource is the log of the leader from which it last copied compacted records.
 	compactedSource idealLog
 }
@@ -145,6 +147,37 @@ func TestEmptiedFollowerKeepsOnlyVerifiableProducers(t *testing.T) {
 			c.Require(got == want, "producer %d is %+v after an unclean election, want %+v", id, got, want)
 		}
 	})
+}
+
+func TestGeneratedHalfCopiesOfACompactedLog(t *testing.T) {
+	statetest.Check(t, 1, func(c *statetest.Case) {
+		f := newForks(c, false, "compact,delete")
+		first, second, copying := f.nodes[0], f.nodes[1], f.nodes[2]
+		for range 2 {
+			f.catchUp(second)
+			for range 12 {
+				f.write(0)
+			}
+		}
+		f.commitTo(first.log.end())
+		first.wait(1000)
+		f.fetch(copying)
+		copied := copying.log.end()
+		f.Reached("half a copy", copied < copying.partition().View.Compaction().Reach)
+
+		f.elect(first)
+		f.fetch(copying)
+		c.Require(copying.log.end() >= copied, "the copy starts again after a clean election")
+
+		f.elect(second)
+		for second.log.end() < first.log.end() {
+			f.write(0)
+		}
+		f.catchUp(copying)
+		f.elect(copying)
+		f.commitTo(f.leader.log.end())
+		f.check()
+	}, "half a copy")
 }
 
 // assign gives a node the partition's state.
@@ -317,10 +350,13 @@ func (f *forks) followLog(n *forkNode) {
 		f.Reached("reset log", true)
 		n.log, n.partial = source[:end], true
 	case end < n.log.end():
-		f.Require(end >= common, "node %d truncates to %d, but the logs agree up to %d", n.id, end, common)
+		// A leader does not know the epochs of the records that it has deleted.
+		isDeleted := common <= f.leader.partition().View.Start()
+		f.Require(end >= common || isDeleted, "node %d truncates to %d, but the logs agree up to %d", n.id, end, common)
 		f.Reached("fork", common < source.end())
 		f.Reached("truncated marker", slices.ContainsFunc(n.log[end:], func(r idealRecord) bool { return r.IsMarker }))
 		n.log, n.partial = n.log[:end], n.partial || view.Start() > 0 || view.Compaction().Reach > 0
+		n.truncatedCompacted = n.truncatedCompacted || view.Compaction().Reach > 0
 	case end > n.log.end() || n.partition().Replica.Matched():
 		n.log, n.partial = source[:end], n.partial || common < n.log.end()
 	}
@@ -342,12 +378,18 @@ func (n *forkNode) checkpoint() {
 func (f *forks) crash(n *forkNode) {
 	f.Logf("  node %d crashes", n.id)
 	n.disk, n.out, n.held = n.disk.Crash(f.Rand), Out{}, false
+	n.truncatedCompacted = false
 	if f.assign(n, n.start()); n == f.leader {
 		f.beginEpoch(n.id, n.id, witness)
 	}
 }
 
 func (f *forks) restart(n *forkNode) {
+	// Such a truncation rebuilds the producers from the log, whereas an older checkpoint still knows the batches that
+	// compaction has removed. Both states are correct; cutPower covers the recovery of the older one.
+	if n.truncatedCompacted {
+		n.checkpoint()
+	}
 	want := n.partition().Producers.Hash(n.log.end())
 	f.crash(n)
 	f.Require(n.partition().Producers.Hash(n.log.end()) == want, "node %d recovers other producers than it had", n.id)
