@@ -41,7 +41,7 @@ func (n *Node) pathsToSalvage(failed *logdir.Dir, err error) string {
 // logSalvage logs an error if recovery had to salvage the logs, and what has become of a journal that was missing.
 func (n *Node) logSalvage(rec *storage.Recovered, dir string) {
 	if d := rec.SalvageCause; d != nil {
-		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt; check the disk",
+		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt or missing; check the disks and their mounts",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(dir, rec.SalvageDir)))
 	}
