@@ -15,7 +15,8 @@ import (
 )
 
 const legend = "The first four figures are the seconds for which the worst partition or application was stopped; stuck means that it did not resume.\n" +
-	"The others count stuck partitions, lost records, new leaders, new controllers and repairs by an operator."
+	"The applications use only the best-replicated topics, so the consumers of a stuck partition may fare worse.\n" +
+	"The other figures count stuck partitions, lost records, new leaders, new controllers and repairs by an operator."
 
 // Report is the output of pawlsim incidents. The JSON names are a stable interface.
 type Report struct {
