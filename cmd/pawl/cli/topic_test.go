@@ -66,7 +66,7 @@ func TestSlipAmongSeveralNamesChangesNothing(t *testing.T) {
 		"create t --config retention.ms=7 Tage":                    "without a space",
 		"create t --config cleanup.policy=compact retention.ms=-1": "a flag of its own",
 		"create t retention.ms=-1":                                 "a flag of its own",
-		"delete kept --force false":                                  "name it first",
+		"delete kept --force false":                                "name it first",
 		"create t a/b":                                             "characters other than",
 		"delete kept dry-run":                                      "name it first",
 		"delete kept profile test":                                 "name it first",
