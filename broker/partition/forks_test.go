@@ -345,8 +345,11 @@ func (f *forks) followLog(n *forkNode) {
 	view, source := n.partition().View, f.leader.log
 	end, common := view.End(), n.log.common(source)
 	isCleaned := f.deletes || n.topic.Config.Compact
+	isEmptied := view.Start() == end && len(n.log) > 0 && end <= source.end() && isCleaned
+	// A log that is emptied but keeps its last epoch continues its own history, until a leader has compared that epoch.
+	keepsHistory := common < end && end <= n.log.end() && n.partition().Replica.EpochOf(end-1) == n.log[end-1].leaderEpoch
 	switch {
-	case view.Start() == end && len(n.log) > 0 && end <= source.end() && isCleaned, view.Start() > n.log.end():
+	case isEmptied && !keepsHistory, view.Start() > n.log.end():
 		f.Reached("reset log", true)
 		n.log, n.partial = source[:end], true
 	case end < n.log.end():
