@@ -278,7 +278,7 @@ api-additions: ## list the Go names that were exported since the latest release,
 .PHONY: check-change demo sim operator exhaust determinism compare zoo mutate maelstrom
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, watch it lose a record, and write the report (BUG names another mutant)
-	@.ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises)
+	@$(if $(filter R-majority,$(BUG)),EXPECT='a committed record was lost') .ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises)
 
 sim: build bin/pawlsim-invariants ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
 	@$(call again,bin/pawlsim-invariants sweep --require-marks --seeds $(SEEDS))
