@@ -168,9 +168,9 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		test-sim test-seeds test-incidents test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
-	@$(STEPS) kafka-tests race-hosts upgrade test-packaging test-containers test-helm avro-oracle test-azure \
+	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
-		--background vet-platforms apidiff test-mutants test-lab demo "rapid RUNS=3 CHECKS=100" test-fresh-seeds
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-incidents vet-platforms apidiff test-mutants test-lab demo
 	@$(STEPS) compare-cpu
 
 .PHONY: test-changed coverage govulncheck
