@@ -574,9 +574,13 @@ bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/thr
 	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
 	$(GO) -C workloads/internal/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
 
-.PHONY: bench-publish compare-cpu
+.PHONY: results bench-publish compare-cpu
+results: ## measure the tables of the results page again, then bench-publish; needs root and an idle machine (TABLES="outages neighbours")
+	.ci/record $(or $(TABLES:%=docs/reference/results/*-%.txt),$$(grep -l '^From `make ' docs/reference/results/*.txt))
+	@$(MAKE) --no-print-directory bench-publish
+
 PUBLISHED_RESULTS = $(wildcard $(CURDIR)/docs/reference/results/*.jsonl)
-bench-publish: ## write the manual's benchmark figures, sizing table and plot from docs/reference/results
+bench-publish: ## write the manual's results page, sizing table and plot from docs/reference/results
 	$(GO) -C workloads/internal run ./bench publish $(CURDIR)/docs $(PUBLISHED_RESULTS)
 	$(GO) -C workloads/internal/bench/plot run . -published -throughput -o $(CURDIR)/docs/images/throughput.svg $(PUBLISHED_RESULTS)
 

@@ -22,7 +22,8 @@ func publishedPages(docsDir string, files ...string) (map[string]string, error) 
 	sizingPage, readErr := os.ReadFile(sizingPath)
 	page, pageErr := set.Page()
 	sizing, sizingErr := set.Sizing()
-	if err := errors.Join(readErr, pageErr, sizingErr); err != nil {
+	tables, tablesErr := recordedTables(docsDir)
+	if err := errors.Join(readErr, pageErr, sizingErr, tablesErr); err != nil {
 		return nil, err
 	}
 	before, rest, found := strings.Cut(string(sizingPage), results.SizingHeader)
@@ -30,7 +31,18 @@ func publishedPages(docsDir string, files ...string) (map[string]string, error) 
 		return nil, fmt.Errorf("%s lacks the table of cores and memory", sizingPath)
 	}
 	_, after, _ := strings.Cut(rest, "\n\n")
-	return map[string]string{filepath.Join(docsDir, "reference/results.md"): page, sizingPath: before + sizing + "\n" + after}, nil
+	return map[string]string{filepath.Join(docsDir, "reference/results.md"): page + tables, sizingPath: before + sizing + "\n" + after}, nil
+}
+
+// recordedTables joins the results of the other harnesses, which .ci/record writes as sections of the page.
+func recordedTables(docsDir string) (text string, err error) {
+	files, err := filepath.Glob(filepath.Join(docsDir, "reference/results/*.txt"))
+	for _, file := range files {
+		section, readErr := os.ReadFile(file)
+		text += "\n" + string(section)
+		err = errors.Join(err, readErr)
+	}
+	return text, err
 }
 
 func publish(docsDir string, files []string) error {

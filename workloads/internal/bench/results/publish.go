@@ -44,8 +44,9 @@ func (s *Set) Page() (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Benchmark results\n\nThese compare `%s` with Apache Kafka,\non %s. The clients ran on that machine too.\n", s.Runs[0].Build, s.Runs[0].Machine)
-	b.WriteString("`make bench-publish` generates this page, and [Performance](performance.md) has the method.\n\n" +
+	b.WriteString("# Results\n\nThis page is [generated from result files](performance.md#updating-the-results).\n\n")
+	fmt.Fprintf(&b, "## Benchmarks\n\nThese compare `%s` with Apache Kafka,\non %s. The clients ran on that machine too.\n", s.Runs[0].Build, s.Runs[0].Machine)
+	b.WriteString("[Performance](performance.md) has the method.\n\n" +
 		"In the mode `defaults`, pawl syncs each write and Kafka does not. Figures are medians, and ratios have 95% confidence intervals.\n\n")
 	if len(withheld) > 0 {
 		fmt.Fprintf(&b, "These have fewer than %d clean rounds, and therefore no figures: %s.\n\n", MinCleanRounds, strings.Join(withheld, "; "))

@@ -3,7 +3,7 @@ package runner;
 import java.util.List;
 import java.util.Locale;
 
-/** Prints the unexpected results of a run, and its counts as the table of compatibility.md. */
+/** Prints the unexpected results of a run, and its counts as the table of results.md. */
 record Summary(List<Result> cases, Expectations expectations) {
     private enum Row {
         PASSED("pass"),
