@@ -3,8 +3,10 @@
 package outages
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"syscall"
 	"time"
 )
@@ -81,7 +83,11 @@ func freeDisk(b *testbed)          { must(b.t, os.Remove(b.journalDisk(b.victim)
 func stop(b *testbed) {
 	victim := b.node(b.victim)
 	must(b.t, victim.Signal(syscall.SIGTERM))
-	must(b.t, victim.Wait())
+	err := victim.Wait()
+	const stoppedJVM = 128 + int(syscall.SIGTERM) // the exit code of Kafka's clean shutdown
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != stoppedJVM {
+		must(b.t, err)
+	}
 }
 
 func restart(b *testbed) {
