@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
@@ -66,7 +67,10 @@ func TestSecuredNodesSayWhatTheyWaitFor(t *testing.T) {
 	c := newCluster(t, testcluster.Build(t, "."), 3, "pawl.recovery.wait.ms=3600000", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", listener+"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
 		listener+`plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="p" user_a="p";`)
+	c.Credentials = []kgo.Opt{kgo.SASL(plain.Auth{User: "a", Pass: "p"}.AsMechanism())}
 	c.Start()
+	// Voters wait only if their saved commit index covers the cluster's feature level. A later write ensures that.
+	c.CreateTopic("t", 1)
 	for _, n := range c.Nodes {
 		n.Kill()
 	}
