@@ -59,6 +59,7 @@ func (s system) launcher(settings []string) cluster.Launcher {
 type testbed struct {
 	cluster.Cluster
 	t      *testing.T
+	system system
 	addrs  []string
 	client *kgo.Client // on testHost
 	events *recorder
@@ -75,7 +76,7 @@ func startTestbed(t *testing.T, s system, fileSystem string, settings ...string)
 
 // startNodes is startTestbed on a network that exists. Without a file system, the data is in memory.
 func startNodes(t *testing.T, s system, fileSystem string, settings ...string) *testbed {
-	b := &testbed{t: t, events: newRecorder(), hasJournalDisks: *journalVolume && s != kafka && fileSystem != ""}
+	b := &testbed{t: t, system: s, events: newRecorder(), hasJournalDisks: *journalVolume && s != kafka && fileSystem != ""}
 	for _, h := range nodeHosts {
 		b.Nodes = append(b.Nodes, cluster.NewNode(h.domainName(), filepath.Join(scratch, h.String())))
 		b.addrs = append(b.addrs, b.node(h).Addr)

@@ -85,9 +85,10 @@ func stop(b *testbed) {
 	must(b.t, victim.Signal(syscall.SIGTERM))
 	err := victim.Wait()
 	const stoppedJVM = 128 + int(syscall.SIGTERM) // the exit code of Kafka's clean shutdown
-	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != stoppedJVM {
-		must(b.t, err)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && b.system == kafka && exit.ExitCode() == stoppedJVM {
+		return
 	}
+	must(b.t, err)
 }
 
 func restart(b *testbed) {
