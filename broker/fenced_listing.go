@@ -68,6 +68,14 @@ type fencedListing struct {
 	listedUntil map[metadata.NodeID]clock.Instant
 }
 
+// newFencedListing starts with this node on the list, because a restarted node serves before it is unfenced.
+func newFencedListing(self metadata.NodeID) fencedListing {
+	return fencedListing{
+		librdkafka:  map[uint64]clientRole{},
+		listedUntil: map[metadata.NodeID]clock.Instant{self: clock.Never},
+	}
+}
+
 func (l *fencedListing) observeRequest(r *Request) {
 	if role, ok := l.librdkafka[r.Caller.Conn]; ok {
 		l.librdkafka[r.Caller.Conn] = max(role, roleOf(r.Body))

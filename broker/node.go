@@ -152,7 +152,7 @@ func New(cfg Config, env Env) *Node {
 	n := &Node{
 		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
 		partitionTable: partition.New(cfg.Partition, env.Rand), exitedUntil: map[metadata.NodeID]clock.Instant{},
-		listing: fencedListing{librdkafka: map[uint64]clientRole{}},
+		listing: newFencedListing(cfg.ID),
 	}
 	n.initComponents()
 	n.openDirs()

@@ -263,6 +263,23 @@ func TestFencedBrokerStaysListedOnlyForProducersOfLibrdkafka(t *testing.T) {
 	})
 }
 
+func TestRestartedBrokerListsItselfForProducersOfLibrdkafka(t *testing.T) {
+	librdkafka := handshake("confluent-kafka-python", 3)
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.create(topic, 1, 1, 2)
+		e.stop(2)
+		e.stop(3)
+		e.settle()
+		e.start(3)
+		e.await("node 3 serves", e.Machine(3).Serving)
+		defer e.block(3, 1)() // keeps it fenced
+		e.requireEqual("Java's brokers", e.listedBrokers(3, handshake("apache-kafka-java", 4), topicLookup(true)), []node{1})
+		e.requireEqual("an admin client's brokers", e.listedBrokers(3, librdkafka, kmsg.NewPtrMetadataRequest()), []node{1})
+		e.requireEqual("a producer's brokers", e.listedBrokers(3, librdkafka, topicLookup(true)), []node{1, 3})
+	})
+}
+
 func TestMetadataStaysRecentWithAConfirmTimeoutBelowTheHeartbeatInterval(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.config.Timing = swarm.Timing{LeaseMillis: -1, HeartbeatMillis: 1000, ConfirmMillis: 100}
