@@ -121,8 +121,10 @@ func (m *consumerMachine) heartbeat(c *consumerClient, lost bool) {
 			c.applyAssignment()
 		}
 		// Otherwise a client that has reported its partitions must not take others before the response,
-		// because the coordinator considers those revoked.
-		c.wants = nil
+		// because the coordinator considers those revoked. A response without an assignment confirms the pending one.
+		if lost {
+			c.wants = nil
+		}
 	}
 	var out shard.Out
 	m.w.Conn = c.conn
@@ -282,6 +284,21 @@ func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *group) {
 }
 
 func TestConsumerModel(t *testing.T) { checkConsumerModel(t, false) }
+
+func TestAssignmentArrivesBeforeThePreviousOneIsAcknowledged(t *testing.T) {
+	m := &consumerMachine{w: newConsumerWorld(t, shard.DefaultConfig())}
+	c := &consumerClient{id: "c", names: []string{"t"}, appliesLate: true, conn: 1}
+	m.w.Topic("t", 1)
+	m.heartbeat(c, false)
+	m.w.Topic("t", 2)
+	m.w.Pass(5*time.Second, func(*shard.Out) {})
+	m.heartbeat(c, false) // applies the first assignment, and receives the second
+	m.heartbeat(c, false) // acknowledges the first
+	c.applyAssignment()
+	if len(c.owns) != 2 {
+		t.Errorf("the client consumes %v, want both partitions", c.owns)
+	}
+}
 
 // TestGeneratedConsumerMigrationModel has members of both protocols.
 func TestGeneratedConsumerMigrationModel(t *testing.T) { checkConsumerModel(t, true) }
