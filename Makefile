@@ -46,7 +46,7 @@ SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
 # The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
-RELEASE_TAGS = v0.1.0=11fe048 v0.2.0=f139664 v0.3.0=a4a9106 v0.4.0=5a5e9b84 v0.5.0=909f3f4d v0.6.0=de859df5 v0.7.0=1ac2d32e
+RELEASE_TAGS = v0.1.0=11fe048 v0.2.0=f139664 v0.3.0=a4a9106 v0.4.0=5a5e9b84 v0.5.0=909f3f4d v0.6.0=de859df5 v0.7.0=1ac2d32e v0.8.0=31a61a7a
 RELEASES ?= $(filter-out v%,$(subst =, ,$(RELEASE_TAGS)))
 LATEST_RELEASE = $(lastword $(subst =, ,$(RELEASE_TAGS)))
 
