@@ -14,6 +14,9 @@ const exitedFor = 3 * time.Second
 // they have, so that is closed if the client needs another broker, and another may have newer metadata.
 func (n *Node) replyToLookup(r *Request, body wire.Body, needsOther bool) {
 	sendAway := needsOther && r.Peer == wire.NoPeer && n.partitionTable.MetadataStale() && n.otherBrokerMayBeAhead()
+	if sendAway {
+		n.shares.Manager.RetainSessions(r.Caller.Conn, n.env.Clock.Now())
+	}
 	n.out.Replies = append(n.out.Replies, wire.Reply{Caller: r.Caller, Response: wire.Response{Body: body, Close: sendAway}})
 }
 

@@ -161,6 +161,10 @@ func (m *Manager) HandleRequest(caller wire.Caller, r *wire.Request, at componen
 // ConnClosed ends the share sessions that a connection has opened, and releases their records.
 func (m *Manager) ConnClosed(conn uint64) { m.sessions.connClosed(conn) }
 
+// RetainSessions lets the sessions of a connection outlive it for as long as a lock lasts. The node calls it before it
+// closes the connection of a working client, which may return to acknowledge its records.
+func (m *Manager) RetainSessions(conn uint64, now clock.Instant) { m.sessions.retain(conn, now) }
+
 // HandleResponse takes the result of a Call. resp is nil if there was no response.
 func (m *Manager) HandleResponse(seq uint64, resp kmsg.Response, err error, at component.Moment) {
 	m.at, m.hasWork = at, true
@@ -195,11 +199,12 @@ func (m *Manager) Drain() {
 
 // NextWake returns when Wake must be called, or clock.Never.
 func (m *Manager) NextWake() clock.Instant {
-	return min(m.partitions.timers.Next(), m.requests.timers.Next())
+	return min(m.partitions.timers.Next(), m.requests.timers.Next(), m.sessions.retained.Next())
 }
 
 // Wake fires the timers that are due.
 func (m *Manager) Wake(now clock.Instant) {
+	m.sessions.wake(now)
 	m.partitions.wake(now)
 	m.requests.wake(now)
 }

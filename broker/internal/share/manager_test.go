@@ -28,14 +28,15 @@ var topicID, stateTopicID = metadata.TopicID{1}, metadata.TopicID{2}
 // testHost runs the manager of node 1. Every partition of its topic has the same log, of batches of ten records.
 type testHost struct {
 	testing.TB
-	m       *Manager
-	image   metadata.Image
-	holder  *job.Holder
-	view    storage.View
-	now     clock.Instant
-	epochs  map[string]int32 // the next session epoch, by member
-	lastSeq uint64
-	replies map[uint64]wire.Body
+	m          *Manager
+	image      metadata.Image
+	holder     *job.Holder
+	view       storage.View
+	now        clock.Instant
+	epochs     map[string]int32 // the next session epoch, by member
+	reconnects uint64
+	lastSeq    uint64
+	replies    map[uint64]wire.Body
 
 	holdWrites bool // writes wait in writes
 	writes     []Call
@@ -137,7 +138,7 @@ func (h *testHost) advance(d time.Duration) {
 // submit passes a request to the manager without a flush, and returns the key of its response in replies.
 func (h *testHost) submit(req kmsg.Request) uint64 {
 	h.lastSeq++
-	h.m.HandleRequest(wire.Caller{Conn: 1, Seq: h.lastSeq}, &wire.Request{Body: req}, h.at())
+	h.m.HandleRequest(wire.Caller{Conn: 1 + h.reconnects, Seq: h.lastSeq}, &wire.Request{Body: req}, h.at())
 	return h.lastSeq
 }
 
@@ -235,6 +236,35 @@ func TestWritesAreRetriedAfterTheirRequestHasTimedOut(t *testing.T) {
 		t.Fatalf("the write has start offset %d, want 10", start)
 	}
 	h.completeWrite(0, nil)
+	if s := h.m.Sample(h.now); len(s.Partitions) != 0 || s.Sessions != 0 {
+		t.Errorf("still loaded: %+v", s)
+	}
+}
+
+func TestRetainedSessionMovesToTheNextConnection(t *testing.T) {
+	h := newTestHost(t, 1, 5)
+	h.fetch("a", 20)
+	h.m.RetainSessions(1, h.now)
+	h.want(h.fetch("a", 10)) // its response would be lost
+	h.m.ConnClosed(1)
+	h.reconnects++
+	h.advance(20 * time.Second)
+	h.want(h.ack("a", 0, 0, 9, ackAccept))
+	h.want(h.ack("a", 0, 10, 19, ackRenew))
+	h.advance(20 * time.Second)
+	h.want(h.fetch("a", 10), "0:20-29")
+	h.reconnects++
+	h.fetch("b", 10) // keeps the partition loaded
+	h.m.ConnClosed(2)
+	h.want(h.fetch("b", 10), "0:10-19")
+}
+
+func TestRetainedSessionEndsWithItsLocks(t *testing.T) {
+	h := newTestHost(t, 1, 5)
+	h.fetch("a", 10)
+	h.m.RetainSessions(1, h.now)
+	h.m.ConnClosed(1)
+	h.advance(30 * time.Second)
 	if s := h.m.Sample(h.now); len(s.Partitions) != 0 || s.Sessions != 0 {
 		t.Errorf("still loaded: %+v", s)
 	}

@@ -210,7 +210,8 @@ func (h *requestHandler) handleFetch(r *request, req *kmsg.ShareFetchRequest, th
 		}
 	}
 	m.sessions.forget(s, forgotten)
-	if req.MaxRecords > 0 && !throttled {
+	connClosing := s.retainUntil != 0 // the response would be lost with its records
+	if req.MaxRecords > 0 && !throttled && !connClosing {
 		r.fetch = m.fetcher.newFetch(s, req)
 		s.fetch = r
 	}

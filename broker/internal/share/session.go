@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/list"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -24,7 +25,7 @@ type memberKey struct{ group, member string }
 // window, which holds the delivery state of its records.
 type session struct {
 	memberKey
-	conn    uint64 // the connection that opened it
+	conn    uint64 // the connection that opened it, or that resumed it
 	scopes  [scopeKinds]scope
 	epoch   int32 // of the next request
 	entries []*entry
@@ -32,6 +33,9 @@ type session struct {
 	next    int      // the position in entries at which the next fetch begins, so that partitions take turns
 	fetch   *request // the fetch that may still acquire records, or nil
 	link    list.Link[session]
+	// retainUntil is when the session ends unless its member resumes it on another connection. It is 0 unless
+	// this broker has closed conn; see Manager.RetainSessions.
+	retainUntil clock.Instant
 }
 
 // An entry is one partition of a session.
@@ -61,8 +65,9 @@ func (e *entry) detach() {
 type sessionCache struct {
 	m        *Manager
 	byMember map[memberKey]*session
-	all      list.List[session] // oldest first
-	usage    map[scope]usage    // of the scopes that have sessions
+	all      list.List[session]         // oldest first
+	usage    map[scope]usage            // of the scopes that have sessions
+	retained clock.Deadlines[memberKey] // may include sessions that have been resumed or closed
 }
 
 // begin returns the session of a request and advances its epoch. named has the partitions that the request
@@ -89,6 +94,9 @@ func (c *sessionCache) begin(r *request, epoch int32, named []storage.LogID) (*s
 		c.byMember[s.memberKey] = s
 		c.charge(s, usage{sessions: 1})
 		c.all.PushBack(s, &s.link)
+	}
+	if s.retainUntil != 0 && r.caller.Conn != s.conn {
+		s.conn, s.retainUntil = r.caller.Conn, 0
 	}
 	s.epoch = s.epoch%math.MaxInt32 + 1 // wraps around to 1
 	return s, nil
@@ -158,12 +166,31 @@ func (c *sessionCache) connClosed(conn uint64) {
 	for s := c.all.Front(); s != nil; {
 		next := s.link.Next()
 		switch {
-		case s.conn == conn:
+		case s.conn == conn && s.retainUntil == 0:
 			assert.Reached("share: session ended by a disconnection")
 			c.close(s)
 		case s.fetch != nil && s.fetch.caller.Conn == conn:
 			c.m.requests.cancelFetch(s)
 		}
 		s = next
+	}
+}
+
+func (c *sessionCache) retain(conn uint64, now clock.Instant) {
+	for s := c.all.Front(); s != nil; s = s.link.Next() {
+		if s.conn == conn && s.retainUntil == 0 {
+			s.retainUntil = now.Add(c.m.groupConfig(s.group).lockDuration)
+			c.retained.Add(s.retainUntil, s.memberKey)
+		}
+	}
+}
+
+// wake ends the retained sessions that were not resumed in time.
+func (c *sessionCache) wake(now clock.Instant) {
+	for c.retained.Next() <= now {
+		key, _ := c.retained.PopDue(now)
+		if s := c.byMember[key]; s != nil && s.retainUntil != 0 && s.retainUntil <= now {
+			c.close(s)
+		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
@@ -110,4 +112,40 @@ func TestStoppingANodeThatClientsCannotReachRestoresService(t *testing.T) {
 		e.Net.Block(m.Host(), cluster.ClientHost(0))
 		e.stop(m.NodeID())
 	}}.play)
+}
+
+func TestShareLocksSurviveBeingSentAway(t *testing.T) {
+	const accept = 1
+	mustPlay(t, func(e *env) {
+		e.boot(3, 3, cluster.Setting("share.coordinator.state.topic.num.partitions", 1), cluster.Setting("offsets.topic.num.partitions", 1))
+		e.create(topic, 1, 1)
+		e.create("other", 1, 2)
+		e.request(1, (&sharegroup.Group{ID: group, Configs: map[string]string{"share.auto.offset.reset": "earliest"}}).ConfigureRequest())
+		e.produce(acksAll, message{})
+		e.retry(&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}})
+		e.moveInternal(metadata.ConsumerOffsets, 1)
+		member := new("share-member-0000001AA")
+		e.retry(&kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: *member, SubscribedTopicNames: []string{topic}})
+		var epoch int32
+		e.repeat("a share fetch", func() bool {
+			resp := e.send(e.conns, 1, &kmsg.ShareFetchRequest{
+				GroupID: new(group), MemberID: member, ShareSessionEpoch: epoch, MaxWaitMillis: 200, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 1,
+				Topics: []kmsg.ShareFetchRequestTopic{{TopicID: e.topicID(topic), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
+			})().(*kmsg.ShareFetchResponse)
+			epoch++
+			return len(resp.Topics) > 0 && len(resp.Topics[0].Partitions[0].AcquiredRecords) > 0
+		})
+		e.block(1, 2, 3)
+		e.RunFor(10 * time.Second)
+		e.request(1, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("other")}}})
+		e.RunFor(time.Second)
+		e.requireEqual("the connection is open", e.conns.Connected(0), false)
+		e.send(e.conns, 1, &kmsg.ShareAcknowledgeRequest{
+			GroupID: new(group), MemberID: member, ShareSessionEpoch: epoch,
+			Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: e.topicID(topic), Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
+				AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{accept}}},
+			}}}},
+		})()
+		e.requireEqual("the accepted records", e.Machine(1).Node.Sample(0).Shares.Accepted, int64(1))
+	})
 }
