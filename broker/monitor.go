@@ -46,7 +46,7 @@ func (n *Node) startMonitor(clean bool) {
 		Broker:    n.cfg.Broker,
 		DataDir:   n.cfg.DataDir,
 
-		HighWatermark: n.highWatermark,
+		Progress: n.consumerProgress,
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
@@ -55,13 +55,14 @@ func (n *Node) startMonitor(clean bool) {
 }
 
 // highWatermark implements monitor.Config.HighWatermark.
-func (n *Node) highWatermark(topic string, index int32) int64 {
+func (n *Node) consumerProgress(topic string, index int32, consumer uint64) (fetched, highWatermark int64) {
 	t, ok := n.Image().Topic(topic)
 	if !ok {
-		return 0
+		return 0, 0
 	}
-	g, _ := n.partitionTable.Glance(storage.LogID{Topic: t.ID, Partition: index})
-	return int64(g.HighWatermark)
+	id := storage.LogID{Topic: t.ID, Partition: index}
+	g, _ := n.partitionTable.Glance(id)
+	return n.partitionTable.FetchOffset(consumer, id), int64(g.HighWatermark)
 }
 
 // reportDegradation passes on, for the next heartbeat, whether the predictor finds this node degraded.

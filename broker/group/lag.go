@@ -10,32 +10,25 @@ import (
 	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
-// withUncommitted adds to a group's sorted offsets the partitions in which it lags without having committed.
+// withUncommitted adds to a group's sorted offsets the partitions that its members are assigned and have not committed in.
 func withUncommitted(committed []telemetry.GroupOffset, g shard.Group, image metadata.Image) []telemetry.GroupOffset {
-	partitions := func(topic string) int32 {
-		if t, ok := image.Topic(topic); ok && !t.InTrash() {
-			return t.Partitions
+	var uncommitted []telemetry.GroupOffset
+	g.Assigned(func(topic string, index int32, m shard.Identity) {
+		o := telemetry.GroupOffset{Topic: topic, Partition: index, Offset: grouplag.Unknown}
+		if i, ok := slices.BinarySearchFunc(committed, o, byPartition); ok && committed[i].Offset >= 0 {
+			return
 		}
-		return 0
-	}
-	reader := grouplag.Group{Subscribes: g.UsesConsumerProtocol(), Members: g.Summary().Members, Assigned: g.Assigned}
-	var lastTopic string
-	for _, o := range committed {
-		if o.Offset >= 0 && o.Topic != lastTopic {
-			lastTopic = o.Topic
-			reader.Committed = append(reader.Committed, grouplag.Topic{Name: o.Topic, Partitions: partitions(o.Topic)})
+		if t, ok := image.Topic(topic); ok && !t.InTrash() && 0 <= index && index < t.Partitions {
+			o.Consumer = uint64(grouplag.ConsumerOf(m.Client, m.Host))
+			uncommitted = append(uncommitted, o)
 		}
+	})
+	if len(uncommitted) == 0 {
+		return committed
 	}
-	all := committed
-	for topic, index := range reader.Expected {
-		o := telemetry.GroupOffset{Topic: topic, Partition: index, Offset: grouplag.NoCommit}
-		_, hasOffset := slices.BinarySearchFunc(committed, o, byPartition)
-		if !hasOffset && 0 <= index && index < partitions(topic) {
-			all = append(all, o)
-		}
-	}
-	slices.SortFunc(all, byPartition) //pawl:total-order the entries of one partition are equal
-	return slices.Compact(all)
+	all := append(uncommitted, committed...)
+	slices.SortStableFunc(all, byPartition)
+	return slices.CompactFunc(all, func(a, b telemetry.GroupOffset) bool { return byPartition(a, b) == 0 })
 }
 
 func byPartition(a, b telemetry.GroupOffset) int {

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/internal/grouplag"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -48,7 +49,8 @@ func New(cfg Config, rng *rand.Rand) *Table {
 		Catalog: c, table: t, sessions: session.New(cfg.Sessions, rng), reads: map[job.Ticket]fetchRead{}, onRead: t.fetches.readDone,
 		bySession: map[*session.Session]*pendingFetch{}, byPeer: map[metadata.NodeID]*pendingFetch{}, byConn: map[uint64][]*pendingFetch{},
 	}
-	t.listOffsets = listOffsetsHandler{Catalog: c, confirmer: &t.confirmer, remoteLookups: &t.remoteLookups, repairer: t.repairer}
+	t.fetchOffsets = grouplag.NewFetches[storage.LogID]()
+	t.listOffsets = listOffsetsHandler{Catalog: c, table: t, confirmer: &t.confirmer, remoteLookups: &t.remoteLookups, repairer: t.repairer}
 	t.confirmer = confirmer{Catalog: c, fetches: &t.fetches, checkAt: clock.Never}
 	t.isolation = isolation{
 		Catalog: c, reachability: &t.reachability, checkingSince: clock.Never, stalePeers: map[metadata.NodeID]stalePeer{},

@@ -41,6 +41,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/grouplag"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -149,6 +150,9 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		body.SessionID = 0 // as if there were no such session
 	}
 	f := h.newFetch(c, req, body, at)
+	if f.isConsumer() {
+		h.table.fetchOffsets.Begin(c.Conn, grouplag.ConsumerOf(req.ClientID, req.ClientHost))
+	}
 	// A new fetch ends the delay of the same follower's previous one, and of one whose session it closes.
 	if f.peer != wire.NoPeer {
 		h.completeNow(h.byPeer[f.peer], at, out)
@@ -316,6 +320,9 @@ func (h *fetchHandler) collect(
 		if result.exceedsRoom && !hasRecords {
 			break // the entry keeps its turn until the window has moved on
 		}
+		if f.isConsumer() && result.errorCode == wire.CodeNone && result.blockedErr == nil {
+			h.recordOffset(f, e, &result)
+		}
 		e.Found = result.availableBytes() // the entry's share of f.availableBytes
 		availableBytes += e.Found
 		switch {
@@ -354,6 +361,21 @@ func (h *fetchHandler) collect(
 	}
 	f.availableBytes = availableBytes
 	return availableBytes, readJobs, respondNow, blocked
+}
+
+// recordOffset notes how far a consumer has read, for the lag of a group that has not committed.
+func (h *fetchHandler) recordOffset(f *pendingFetch, e *session.Entry, result *readResult) {
+	offset := int64(e.Offset)
+	if result.more != nil { // it is redirected to a follower, or has diverged
+		offset = grouplag.Unknown
+	}
+	h.table.fetchOffsets.Record(f.caller.Conn, result.partition.LogID(), offset)
+}
+
+// FetchOffset returns how far a group's member has read a partition at this broker, or -1 if that is unknown.
+// consumer is that of a telemetry.GroupOffset.
+func (t *Table) FetchOffset(consumer uint64, id storage.LogID) int64 {
+	return t.fetchOffsets.Offset(grouplag.Consumer(consumer), id)
 }
 
 func (h *fetchHandler) readDone(res job.Result, at Moment, out *Out) {

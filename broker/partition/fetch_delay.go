@@ -162,6 +162,7 @@ func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
 // ConnClosed cancels the delayed fetches of a connection.
 func (t *Table) ConnClosed(conn uint64, out *Out) {
 	t.followerConns.closed(conn)
+	t.fetchOffsets.ConnClosed(conn)
 	t.fetches.connClosed(conn, out)
 }
 

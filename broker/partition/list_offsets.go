@@ -18,6 +18,7 @@ package partition
 // (KIP-405), v9 timestamp -5 (KIP-1005), v10 a timeout, and v11 timestamp -6 (KIP-1023).
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -29,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/grouplag"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -43,6 +45,9 @@ const (
 	latestTieredTimestamp          = -5
 	earliestPendingUploadTimestamp = -6
 )
+
+// maxListedConsumers bounds the work for the grouplag.Tag fields of one request.
+const maxListedConsumers = 100_000
 
 // supportsTimestamp reports whether a request of the version may have the timestamp.
 func supportsTimestamp(version int16, timestamp int64) bool {
@@ -67,6 +72,7 @@ type namedPartition struct {
 // listOffsetsHandler serves ListOffsets requests.
 type listOffsetsHandler struct {
 	*local.Catalog
+	table         *Table
 	confirmer     *confirmer
 	remoteLookups *remoteLookups
 	repairer      *repair.Repairer
@@ -78,6 +84,7 @@ type pendingListOffsets struct {
 	body        *kmsg.ListOffsetsRequest
 	arrived     clock.Instant
 	pendingJobs int // outstanding lookups, plus 1 until resolve has finished
+	consumers   int // fetch offsets in the response
 	resp        kmsg.ListOffsetsResponse
 }
 
@@ -173,6 +180,15 @@ func (h *listOffsetsHandler) resolvePartition(
 	r := &p.Replica
 	if !h.confirmer.confirmedSince(p, list.arrived) {
 		return errNoLease
+	}
+	if consumers, ok := wire.GetTagBytes(&requested.UnknownTags, grouplag.Tag); ok {
+		var offsets []byte
+		for ; len(consumers) >= 8 && list.consumers < maxListedConsumers; consumers = consumers[8:] {
+			offset := h.table.FetchOffset(binary.BigEndian.Uint64(consumers), p.LogID())
+			offsets = binary.BigEndian.AppendUint64(offsets, uint64(offset))
+			list.consumers++
+		}
+		entry.UnknownTags.Set(grouplag.Tag, offsets)
 	}
 
 	// Only records below end count. A new leader's end may be too low until its high watermark covers the

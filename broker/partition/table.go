@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/grouplag"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -26,6 +27,7 @@ type Table struct {
 	batchJobs        batchJobs       // limits the jobs that convert or check produced batches
 	verifier         verifier        // asks the coordinator before a batch opens a transaction (KIP-890)
 	fetches          fetchHandler
+	fetchOffsets     *grouplag.Fetches[storage.LogID]
 	listOffsets      listOffsetsHandler
 	confirmer        confirmer // proves leadership for reads that arrive while there is no lease
 	isolation        isolation // suspends the partitions that another broker may lead by now

@@ -329,6 +329,8 @@ type GroupOffset struct {
 	Partition    int32
 	Offset       int64
 	CommitMillis int64
+	// Consumer is a hash of the assigned member's client id and host. It is 0 if there is a commit, or no such member.
+	Consumer uint64
 }
 
 // Host has the measurements that only a real process can take.

@@ -1,51 +1,46 @@
 // Package grouplag defines the lag of a group, for the commands, the console, the metrics and the alerts.
 //
-// A group lags in each partition in which it has an offset, and in each that it is expected to read.
+// A group's position in a partition is its committed offset. Without one, it is the fetch offset of the assigned
+// member, which the partition's leader knows. A partition without a position counts in no total.
 package grouplag
 
-import "iter"
+import (
+	"hash/fnv"
+	"strings"
+)
 
-// NoCommit is the offset of a partition in which a group has not committed.
-const NoCommit = -1
+// Unknown stands for a missing commit or fetch offset.
+const Unknown = -1
 
-// Records divides the offsets from a committed one up to the high watermark into those that the log still has, and
-// those that were deleted first. Without a commit, the lag is the whole log and nothing is lost.
-func Records(committed, logStart, highWatermark int64) (lag, lost int64) {
-	if committed < 0 {
-		committed = logStart
+// Tag is a tagged field of a partition in ListOffsets. A request lists Consumers, and the response has their fetch
+// offsets in the same order. Each value has 8 bytes, big-endian.
+const Tag = 10250
+
+// Records divides the offsets from a position up to the high watermark into those that the log still has, and
+// those that were deleted first. The lag is Unknown if the position is, unless the log is empty.
+func Records(position, logStart, highWatermark int64) (lag, lost int64) {
+	switch {
+	case position >= 0:
+		return max(highWatermark-max(position, logStart), 0), max(logStart-position, 0)
+	case logStart < highWatermark:
+		return Unknown, 0
 	}
-	return max(highWatermark-max(committed, logStart), 0), max(logStart-committed, 0)
+	return 0, 0
 }
 
-// Group is what decides which partitions a group is expected to read.
-type Group struct {
-	// Subscribes is set if the group's consumers subscribe to whole topics. Others choose their own partitions.
-	Subscribes bool
-	// Members is the number of members, and Assigned yields the topic and index of their partitions.
-	Members  int
-	Assigned iter.Seq2[string, int32]
-	// Committed lists the topics in which the group has committed an offset.
-	Committed []Topic
+// A Consumer links a member to its fetches, which name no group. Its upper half is a hash of the client id, and its lower
+// half one of the host. Nodes and commands exchange these values, so the hash must not change. Zero means no consumer.
+type Consumer uint64
+
+// ConsumerOf accepts a host with or without the slash that coordinators put before it.
+func ConsumerOf(clientID, host string) Consumer {
+	return hash(clientID)<<32 | hash(strings.TrimPrefix(host, "/"))
 }
 
-// Topic is a topic with its number of partitions.
-type Topic struct {
-	Name       string
-	Partitions int32
-}
+func (c Consumer) clientID() uint32 { return uint32(c >> 32) }
 
-// Expected yields the partitions that count even without a commit: those of the members or, once subscribing consumers
-// have all stopped, every partition of their topics. The group leaves any other partition unread on purpose.
-func (g Group) Expected(yield func(topic string, index int32) bool) {
-	if g.Members > 0 || !g.Subscribes {
-		g.Assigned(yield)
-		return
-	}
-	for _, t := range g.Committed {
-		for index := range t.Partitions {
-			if !yield(t.Name, index) {
-				return
-			}
-		}
-	}
+func hash(s string) Consumer {
+	h := fnv.New32a()
+	h.Write([]byte(s))
+	return Consumer(h.Sum32())
 }

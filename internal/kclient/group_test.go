@@ -18,7 +18,6 @@ func TestLag(t *testing.T) {
 		lag, lost int64
 	}{
 		"within the log":       {Classic, GroupOffset{Offset: 70}, 30, 0},
-		"nothing committed":    {Consumer, GroupOffset{Offset: -1}, 90, 0},
 		"below the log start":  {Classic, GroupOffset{Offset: 4}, 90, 6},
 		"beyond the end":       {Streams, GroupOffset{Offset: 120}, 0, 0},
 		"unknown offset":       {Classic, GroupOffset{Err: kerr.UnstableOffsetCommit}, -1, 0},
@@ -37,15 +36,15 @@ func TestLag(t *testing.T) {
 	}
 }
 
-func TestLagCountsThePartitionsWithoutACommit(t *testing.T) {
+func TestLagIsUnknownWithoutAPosition(t *testing.T) {
 	for groupType, want := range map[string]int{Consumer: 5, Classic: 1, Share: 1} { // this classic group chooses its own partitions
 		g := &Group{Type: groupType, Offsets: GroupOffsets{Offsets: []GroupOffset{{TopicPartition: TopicPartition{"t", 4}}}}}
 		new(fakeCluster).client().MeasureLag(everyPartition, g)
 		if len(g.Positions) != want {
 			t.Fatalf("a %s group has %d positions, want %d", groupType, len(g.Positions), want)
 		}
-		if sum, _ := g.Lag(); groupType == Consumer && sum != 90 {
-			t.Errorf("the lag is %d, want the 90 records of partition 0", sum)
+		if p := g.Positions[0]; groupType == Consumer && p.Lag != -1 {
+			t.Errorf("the lag of partition 0 is %d, want it unknown", p.Lag)
 		}
 	}
 }

@@ -20,6 +20,9 @@ type Position struct {
 	Lag, Lost int64
 	// OffsetErr is why Committed is unknown, and LogErr why an end of the log is.
 	OffsetErr, LogErr error
+
+	consumer   grouplag.Consumer // the assigned member
+	noPosition bool              // Lag is unknown only because there is neither a commit nor a fetch offset
 }
 
 // LoadOffsets sets the Offsets of groups, with the names of their topics.
@@ -63,7 +66,8 @@ func (c *Client) nameTopics(offsets []GroupOffset) error {
 }
 
 // MeasureLag sets the Positions of groups, after Describe and LoadOffsets. Of the partitions that include selects, a
-// group has one in those with an offset, and in those that it is expected to read.
+// group has one in those with an offset, in those of its members and, once subscribing consumers have all stopped, in
+// every partition of their topics.
 func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group) {
 	var names []string
 	for _, g := range groups {
@@ -71,21 +75,26 @@ func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group)
 	}
 	topics, _ := c.Topics(names...) // after an error, a topic has no partitions
 	var partitions []TopicPartition
+	uncommitted := map[TopicPartition][]grouplag.Consumer{}
 	for _, g := range groups {
 		g.Positions = slices.DeleteFunc(g.newPositions(topics), func(p *Position) bool { return !include(p.Route.TopicPartition) })
 		for _, p := range g.Positions {
-			partitions = append(partitions, p.Route.TopicPartition)
+			tp := p.Route.TopicPartition
+			partitions = append(partitions, tp)
+			if p.Committed < 0 && p.consumer != 0 {
+				uncommitted[tp] = append(uncommitted[tp], p.consumer)
+			}
 		}
 	}
 	routes := c.Routes(partitions...)
 	starts, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Earliest}) // each result has its error
-	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest})
+	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest, Consumers: uncommitted})
 	i := 0
 	for _, g := range groups {
 		for _, p := range g.Positions {
 			p.Route, p.End, p.LogErr = routes[i], ends[i].Offset, cmp.Or(starts[i].Err, ends[i].Err)
 			if g.Offsets.Err == nil && p.OffsetErr == nil && p.LogErr == nil {
-				p.measure(g.Type, starts[i].Offset)
+				p.measure(g.Type, starts[i].Offset, ends[i].Fetched)
 			}
 			i++
 		}
@@ -113,17 +122,18 @@ func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 		return byPartition[tp]
 	}
 	subscribes := g.Type == Consumer || g.Type == Streams || g.protocolType == "consumer"
-	reader := grouplag.Group{Subscribes: subscribes, Members: len(g.Members), Assigned: g.assigned}
-	for _, name := range g.committedTopics() {
-		reader.Committed = append(reader.Committed, grouplag.Topic{Name: name, Partitions: int32(len(topics[name].Leaders))})
-	}
-	for topic, index := range reader.Expected {
-		at(TopicPartition{topic, index})
+	if subscribes && len(g.Members) == 0 {
+		for _, name := range g.committedTopics() {
+			for index := range topics[name].Leaders {
+				at(TopicPartition{name, int32(index)})
+			}
+		}
 	}
 	for _, m := range g.Members {
 		for _, tp := range m.Assignment {
 			p := at(tp)
 			p.Members = append(p.Members, m.ID)
+			p.consumer = grouplag.ConsumerOf(m.ClientID, m.Host)
 		}
 	}
 	for _, o := range g.Offsets.Offsets {
@@ -140,18 +150,11 @@ func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 	return positions
 }
 
-func (g *Group) assigned(yield func(topic string, index int32) bool) {
-	for _, m := range g.Members {
-		for _, tp := range m.Assignment {
-			if !yield(tp.Topic, tp.Partition) {
-				return
-			}
-		}
-	}
-}
-
-func (p *Position) measure(groupType string, logStart int64) {
+func (p *Position) measure(groupType string, logStart int64, fetched FetchOffsets) {
 	switch {
+	case groupType != Share && p.Committed < 0:
+		p.Lag, _ = grouplag.Records(fetched.Of(p.consumer), logStart, p.End)
+		p.noPosition = p.Lag < 0
 	case groupType != Share:
 		p.Lag, p.Lost = grouplag.Records(p.Committed, logStart, p.End)
 	case p.Lag >= 0:
@@ -160,12 +163,12 @@ func (p *Position) measure(groupType string, logStart int64) {
 	}
 }
 
-// Lag returns the sum of the known lags of the group's positions, and whether all are known.
+// Lag returns the sum of the known lags of the group's positions, and whether no error has left one out.
 func (g *Group) Lag() (sum int64, complete bool) {
 	complete = g.Offsets.Err == nil
 	for _, p := range g.Positions {
 		sum += max(p.Lag, 0)
-		complete = complete && p.Lag >= 0
+		complete = complete && (p.Lag >= 0 || p.noPosition)
 	}
 	return sum, complete
 }

@@ -2,10 +2,13 @@ package kclient
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
 // Isolation is Kafka's isolation level.
@@ -28,7 +31,8 @@ const (
 type OffsetQuery struct {
 	Timestamp     int64
 	Isolation     Isolation
-	TimeoutMillis int32 // on the broker; 0 for the protocol's default
+	TimeoutMillis int32                                  // on the broker; 0 for the protocol's default
+	Consumers     map[TopicPartition][]grouplag.Consumer // those whose fetch offsets are wanted
 }
 
 // ListedOffset is the result of an OffsetQuery in one partition.
@@ -37,6 +41,30 @@ type ListedOffset struct {
 	Timestamp   int64
 	LeaderEpoch int32
 	Err         error
+	Fetched     FetchOffsets
+}
+
+// FetchOffsets says how far consumers have read a partition.
+type FetchOffsets map[grouplag.Consumer]int64
+
+// Of returns grouplag.Unknown if the leader has not reported on the consumer, as Kafka and pawl up to 0.8.0 never do.
+func (f FetchOffsets) Of(c grouplag.Consumer) int64 {
+	if offset, ok := f[c]; ok {
+		return offset
+	}
+	return grouplag.Unknown
+}
+
+func readFetchOffsets(tags *kmsg.Tags, consumers []grouplag.Consumer) (offsets FetchOffsets) {
+	tags.Each(func(key uint32, value []byte) {
+		if key == grouplag.Tag {
+			offsets = FetchOffsets{}
+			for i := range min(len(consumers), len(value)/8) {
+				offsets[consumers[i]] = int64(binary.BigEndian.Uint64(value[8*i:]))
+			}
+		}
+	})
+	return offsets
 }
 
 // ListOffsets asks the leaders concurrently, and returns a result for each route, in the same order. Partitions may
@@ -80,7 +108,12 @@ func (c *Client) listAtLeader(routes []Route, query OffsetQuery) (map[TopicParti
 	for _, topic := range GroupBy(routes, func(r Route) string { return r.Topic }) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic[0].Topic}
 		for _, r := range topic {
-			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: query.Timestamp})
+			p := kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: query.Timestamp}
+			if consumers := query.Consumers[r.TopicPartition]; len(consumers) > 0 {
+				value, _ := binary.Append(nil, binary.BigEndian, consumers) // integers always encode
+				p.UnknownTags.Set(grouplag.Tag, value)
+			}
+			t.Partitions = append(t.Partitions, p)
 		}
 		req.Topics = append(req.Topics, t)
 	}
@@ -91,7 +124,8 @@ func (c *Client) listAtLeader(routes []Route, query OffsetQuery) (map[TopicParti
 	listed := map[TopicPartition]ListedOffset{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			o := ListedOffset{p.Offset, p.Timestamp, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode)}
+			fetched := readFetchOffsets(&p.UnknownTags, query.Consumers[TopicPartition{t.Topic, p.Partition}])
+			o := ListedOffset{p.Offset, p.Timestamp, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode), fetched}
 			if o.Err != nil {
 				o.Offset = -1
 			}

@@ -33,7 +33,7 @@ type describedGroup struct {
 	Partitions  []describedCommit `json:"partitions"`
 	// Rebalances are the most recent ones that the coordinator knows, oldest first.
 	Rebalances []wire.Rebalance `json:"rebalances"`
-	// LagIncomplete says that Lag omits a partition. The console and the metrics report no total then.
+	// LagIncomplete says that Lag omits a partition.
 	LagIncomplete bool `json:"lag_incomplete,omitempty"`
 }
 
@@ -200,6 +200,7 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 			c.Member = p.Members[0]
 		}
 		d.Partitions = append(d.Partitions, c)
+		d.LagIncomplete = d.LagIncomplete || p.Lag < 0
 	}
 	return d, err
 }

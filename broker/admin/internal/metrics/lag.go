@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/internal/grouplag"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 const (
@@ -22,6 +23,7 @@ const (
 type lag struct {
 	records, ageMillis int64 // ageMillis is the estimated age of the oldest unconsumed record
 	unknown            bool  // the log's bounds are not known
+	noPosition         bool  // there is neither a commit nor a fetch offset
 }
 
 type partitionID struct {
@@ -29,14 +31,20 @@ type partitionID struct {
 	index int32
 }
 
-// bounds are a log's start offset and high watermark.
-type bounds struct{ start, end int64 }
+// consumedPartitions has the partitions that groups read, each with its consumers that have not committed.
+type consumedPartitions map[partitionID][]grouplag.Consumer
+
+// bounds are a log's start offset and high watermark, with the fetch offsets of the same moment.
+type bounds struct {
+	start, end int64
+	fetched    kclient.FetchOffsets
+}
 
 // logReader reads the logs of the cluster.
 type logReader interface {
 	topicID(name string) metadata.TopicID
 	// bounds omits the partitions that it cannot reach.
-	bounds(context.Context, map[partitionID]bool) map[partitionID]bounds
+	bounds(context.Context, consumedPartitions) map[partitionID]bounds
 	// timestamp returns the time of the first record at or after an offset.
 	timestamp(ctx context.Context, p partitionID, offset int64) (millis int64, ok bool)
 }
@@ -57,6 +65,7 @@ type lagTracker struct {
 type position struct {
 	partition partitionID
 	offset    int64
+	consumer  grouplag.Consumer // whose fetch offset counts if there is no commit
 }
 
 // measure returns the lag of each offset of each group: result[i][j] belongs to groups[i].Offsets[j]. It
@@ -64,12 +73,16 @@ type position struct {
 // reading record timestamps.
 func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowMillis int64, logs logReader) [][]lag {
 	var positions []position
-	consumed := map[partitionID]bool{}
+	consumed := consumedPartitions{}
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			id := partitionID{logs.topicID(o.Topic), o.Partition}
-			positions = append(positions, position{id, o.Offset})
-			consumed[id] = true
+			consumer, consumers := grouplag.Consumer(o.Consumer), consumed[id]
+			positions = append(positions, position{id, o.Offset, consumer})
+			if consumer != 0 {
+				consumers = append(consumers, consumer)
+			}
+			consumed[id] = consumers
 		}
 	}
 
@@ -93,13 +106,16 @@ func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowM
 
 // observe adds the current end offsets to the timelines, and drops those of partitions that no group
 // consumes any more.
-func (t *lagTracker) observe(consumed map[partitionID]bool, ends map[partitionID]bounds, nowMillis int64) {
+func (t *lagTracker) observe(consumed consumedPartitions, ends map[partitionID]bounds, nowMillis int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.timelines == nil {
 		t.timelines = map[partitionID]timeline{}
 	}
-	maps.DeleteFunc(t.timelines, func(id partitionID, _ timeline) bool { return !consumed[id] })
+	maps.DeleteFunc(t.timelines, func(id partitionID, _ timeline) bool {
+		_, ok := consumed[id]
+		return !ok
+	})
 	for id, log := range ends {
 		line := t.timelines[id]
 		line.observe(point{nowMillis, log.end})
@@ -120,7 +136,14 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]bounds)
 			lags[i].unknown = true
 			continue
 		}
+		if p.offset < 0 {
+			p.offset = log.fetched.Of(p.consumer)
+		}
 		records, _ := grouplag.Records(p.offset, log.start, log.end)
+		if records < 0 {
+			lags[i].noPosition = true
+			continue
+		}
 		p.offset = log.end - records // the oldest record that counts
 		millis, precise := line.age(p.offset)
 		lags[i] = lag{records: records, ageMillis: millis}

@@ -19,7 +19,7 @@ type fakeLog struct {
 
 func (*fakeLog) topicID(string) metadata.TopicID { return metadata.TopicID{1} }
 
-func (l *fakeLog) bounds(_ context.Context, wanted map[partitionID]bool) map[partitionID]bounds {
+func (l *fakeLog) bounds(_ context.Context, wanted consumedPartitions) map[partitionID]bounds {
 	ends := map[partitionID]bounds{}
 	for id := range wanted {
 		if !l.down {

@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/internal/grouplag"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -52,18 +53,22 @@ func (c *logClient) topicID(name string) (id metadata.TopicID) {
 
 // bounds returns the bounds of the wanted partitions, asking the remote leaders in parallel.
 // It omits the partitions for which it gets no response.
-func (c *logClient) bounds(ctx context.Context, wanted map[partitionID]bool) map[partitionID]bounds {
+func (c *logClient) bounds(ctx context.Context, wanted consumedPartitions) map[partitionID]bounds {
 	ends := make(map[partitionID]bounds, len(wanted))
 	for i := range c.sample.Partitions {
 		p := &c.sample.Partitions[i]
-		if id := (partitionID{p.TopicID, p.Index}); p.Leader && !p.Offline && wanted[id] {
-			ends[id] = bounds{p.LogStart, p.HighWatermark}
+		id := partitionID{p.TopicID, p.Index}
+		if _, ok := wanted[id]; ok && p.Leader && !p.Offline {
+			ends[id] = bounds{start: p.LogStart, end: p.HighWatermark}
 		}
 	}
 	var routes []kclient.Route
-	for id := range wanted {
-		if _, local := ends[id]; !local {
-			routes = append(routes, routing.ByID(c.sample.Image, id.topic, id.index))
+	latest := kclient.OffsetQuery{Timestamp: kclient.Latest, Consumers: map[kclient.TopicPartition][]grouplag.Consumer{}}
+	for id, consumers := range wanted {
+		if _, local := ends[id]; !local || len(consumers) > 0 {
+			route := routing.ByID(c.sample.Image, id.topic, id.index)
+			routes = append(routes, route)
+			latest.Consumers[route.TopicPartition] = consumers
 		}
 	}
 	if len(routes) == 0 || c.connect() != nil {
@@ -75,11 +80,11 @@ func (c *logClient) bounds(ctx context.Context, wanted map[partitionID]bool) map
 	earliest.Go(func() {
 		starts, _ = franz.New(ctx, c.client).ListOffsets(routes, kclient.OffsetQuery{Timestamp: kclient.Earliest})
 	})
-	listed, _ := franz.New(ctx, c.client).ListOffsets(routes, kclient.OffsetQuery{Timestamp: kclient.Latest})
+	listed, _ := franz.New(ctx, c.client).ListOffsets(routes, latest)
 	earliest.Wait()
 	for i, o := range listed {
 		if o.Err == nil && starts[i].Err == nil {
-			ends[partitionID{routes[i].TopicID, routes[i].Partition}] = bounds{starts[i].Offset, o.Offset}
+			ends[partitionID{routes[i].TopicID, routes[i].Partition}] = bounds{starts[i].Offset, o.Offset, o.Fetched}
 		}
 	}
 	return ends

@@ -78,7 +78,7 @@ func (g *Group) Subscribes(topic string) bool {
 	return ok
 }
 
-func (g *Group) Assigned(yield func(string, int32) bool) {
+func (g *Group) Assigned(visit func(string, int32, shard.Identity)) {
 	for _, m := range g.members {
 		var assignment kmsg.ConsumerMemberAssignment
 		if !g.UsesConsumerProtocol() || assignment.ReadFrom(m.Assignment) != nil {
@@ -86,9 +86,7 @@ func (g *Group) Assigned(yield func(string, int32) bool) {
 		}
 		for _, t := range assignment.Topics {
 			for _, index := range t.Partitions {
-				if !yield(t.Topic, index) {
-					return
-				}
+				visit(t.Topic, index, shard.Identity{Member: m.ID, Client: m.ClientID, Host: m.ClientHost})
 			}
 		}
 	}

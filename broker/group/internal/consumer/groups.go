@@ -69,10 +69,10 @@ func (g *group) Subscribes(topic string) bool {
 	return false
 }
 
-func (g *group) Assigned(yield func(string, int32) bool) {
-	for p := range g.owners { //pawl:unordered the interface promises no order
-		if t, ok := g.Shard.Image.LiveTopicByID(p.Topic); ok && !yield(t.Name, p.Index) {
-			return
+func (g *group) Assigned(visit func(string, int32, shard.Identity)) {
+	for p, id := range g.owners { //pawl:unordered the interface promises no order
+		if t, ok := g.Shard.Image.LiveTopicByID(p.Topic); ok && g.membersByID[id] != nil {
+			visit(t.Name, p.Index, g.membersByID[id].identity())
 		}
 	}
 }

@@ -188,7 +188,7 @@ type fakeGroup struct {
 	consumer   bool // a consumer group, which validates fetches
 }
 
-func (*fakeGroup) Assigned(func(string, int32) bool) {}
+func (*fakeGroup) Assigned(func(string, int32, shard.Identity)) {}
 
 func (g *fakeGroup) Summary() shard.Summary {
 	return shard.Summary{TypeName: "fake", Members: len(g.members), Epoch: g.generation}

@@ -32,9 +32,9 @@ type Group interface {
 	// Subscribes reports whether a member may subscribe to a topic. It is true for every
 	// topic while the subscriptions are unknown.
 	Subscribes(topic string) bool
-	// Assigned yields the partitions in which the members are to commit offsets, in any order. It may repeat some,
+	// Assigned visits the partitions in which the members are to commit offsets, in any order. It may repeat some,
 	// or name some that do not exist.
-	Assigned(yield func(topic string, index int32) bool)
+	Assigned(visit func(topic string, index int32, member Identity))
 	// ValidateCommit checks the member that an OffsetCommit names, if any.
 	ValidateCommit(req *kmsg.OffsetCommitRequest, at Moment) error
 	// ValidateTxnCommit checks the member that a TxnOffsetCommit names.
@@ -64,12 +64,12 @@ func (SimpleGroup) Summary() Summary {
 	return Summary{TypeName: TypeClassic, State: StateEmpty}
 }
 
-func (SimpleGroup) Tombstone(*Out)                     {}
-func (SimpleGroup) Assigned(func(string, int32) bool)  {}
-func (SimpleGroup) HasMembers() bool                   { return false }
-func (SimpleGroup) UsesConsumerProtocol() bool         { return false }
-func (SimpleGroup) Subscribes(string) bool             { return false }
-func (SimpleGroup) ValidateFetch(*string, int32) error { return nil }
+func (SimpleGroup) Tombstone(*Out)                         {}
+func (SimpleGroup) Assigned(func(string, int32, Identity)) {}
+func (SimpleGroup) HasMembers() bool                       { return false }
+func (SimpleGroup) UsesConsumerProtocol() bool             { return false }
+func (SimpleGroup) Subscribes(string) bool                 { return false }
+func (SimpleGroup) ValidateFetch(*string, int32) error     { return nil }
 
 // ValidateCommit accepts only commits without a generation. From version 9 a member is told
 // that its group is gone; earlier versions make it rejoin.

@@ -123,7 +123,7 @@ func (g *group) Subscribes(topic string) bool {
 	return false
 }
 
-func (g *group) Assigned(func(string, int32) bool) {}
+func (g *group) Assigned(func(string, int32, shard.Identity)) {}
 
 // ValidateCommit rejects every commit, since a share group has no committed offsets.
 func (g *group) ValidateCommit(*kmsg.OffsetCommitRequest, shard.Moment) error {

@@ -108,7 +108,7 @@ func (g *group) Subscribes(topic string) bool {
 	return ok
 }
 
-func (g *group) Assigned(yield func(string, int32) bool) {
+func (g *group) Assigned(visit func(string, int32, shard.Identity)) {
 	if g.topology == nil {
 		return
 	}
@@ -119,8 +119,8 @@ func (g *group) Assigned(yield func(string, int32) bool) {
 	for _, m := range g.members {
 		for _, t := range m.Assigned {
 			for _, topic := range inputs[t.Subtopology] {
-				if t.Role == task.Active && !yield(topic, t.Partition) {
-					return
+				if t.Role == task.Active {
+					visit(topic, t.Partition, m.identity())
 				}
 			}
 		}

@@ -64,13 +64,13 @@ func (c *testCluster) wall() int64 { return 1e12 + int64(c.now)/1e6 }
 func (c *testCluster) start(id metadata.NodeID) {
 	n := c.nodes[id]
 	cfg := Config{Options: health.Options{HasReceivers: true, State: n.state}, Node: id, Interval: 5 * time.Second}
-	cfg.HighWatermark = func(topic string, index int32) int64 {
+	cfg.Progress = func(topic string, index int32, _ uint64) (fetched, highWatermark int64) {
 		for _, p := range n.sample.Partitions {
 			if p.Topic == topic && p.Index == index {
-				return p.HighWatermark
+				return 0, p.HighWatermark
 			}
 		}
-		return 0
+		return 0, 0
 	}
 	n.Monitor, n.stopped = New(cfg, true, c.now, c.wall()), false
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -16,6 +17,15 @@ import (
 
 // maxCommitsPerLeader bounds the offsets that a coordinator reports to one node.
 const maxCommitsPerLeader = 10_000
+
+// firstFetchIntervals is how many monitor intervals a member without a commit has to reach a partition's leader, after
+// an assignment, an election or a lost connection, before its lag is a problem.
+const firstFetchIntervals = 6
+
+type groupPartition struct {
+	group, topic string
+	index        int32
+}
 
 // groupCommits has a group's committed offsets in a topic. The coordinator sends them to
 // the partitions' leader, which knows the log's bounds and retention. For a share group the sender is the share
@@ -27,17 +37,24 @@ type groupCommits struct {
 	Topic      string  `json:"topic"`
 	Partitions []int32 `json:"partitions"`
 	Offsets    []int64 `json:"offsets"`
-	// ends has the high watermarks when the offsets arrived from another node, and is nil for this node's own.
-	ends []int64
+	// Consumers has the telemetry.GroupOffset.Consumer of each assigned partition without a commit.
+	Consumers map[int32]uint64 `json:"consumers,omitempty"`
+	// ends has the high watermarks, and positions the committed or else the fetch offsets, when the leader got the offsets.
+	positions, ends []int64
 }
 
-// recordEnds pairs offsets that have just arrived with their high watermarks. Those of the next tick would add the
-// traffic of up to an interval to the lag.
-func recordEnds(commits []groupCommits, highWatermark func(string, int32) int64) {
+// recordPositions pairs offsets that have just arrived with the state of their partitions. That of the next tick would
+// add the traffic of up to an interval to the lag.
+func (m *Monitor) recordPositions(commits []groupCommits) {
 	for i := range commits {
 		c := &commits[i]
-		for _, index := range c.Partitions {
-			c.ends = append(c.ends, highWatermark(c.Topic, index))
+		c.positions, c.ends = slices.Clone(c.Offsets), make([]int64, len(c.Offsets))
+		for j, index := range c.Partitions {
+			var fetched int64
+			fetched, c.ends[j] = m.cfg.Progress(c.Topic, index, c.Consumers[index])
+			if c.Offsets[j] < 0 {
+				c.positions[j] = fetched
+			}
 		}
 	}
 }
@@ -69,6 +86,12 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 			last := &list[len(list)-1]
 			last.Partitions = append(last.Partitions, o.Partition)
 			last.Offsets = append(last.Offsets, o.Offset)
+			if o.Consumer != 0 {
+				if last.Consumers == nil {
+					last.Consumers = map[int32]uint64{}
+				}
+				last.Consumers[o.Partition] = o.Consumer
+			}
 			commits[p.Leader] = list
 			counts[p.Leader]++
 		}
@@ -79,7 +102,9 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 // measureLag returns the lag of each group and topic in the partitions that the node leads. For each it also
 // returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
 // must be filled in; it is sorted by topic and index.
-func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
+func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
+	wasDue := m.firstFetchDue
+	m.firstFetchDue = map[groupPartition]clock.Instant{}
 	for _, c := range commits {
 		var worst *telemetry.Partition
 		var total int64
@@ -92,12 +117,15 @@ func measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (l
 				continue
 			}
 			p := &s.Partitions[pos]
-			end := p.HighWatermark
-			if c.ends != nil {
-				end = c.ends[i]
+			lag, _ := grouplag.Records(c.positions[i], p.LogStart, c.ends[i])
+			total += max(lag, 0)
+			if hasNotFetched := c.Offsets[i] < 0 && c.positions[i] == 0; hasNotFetched {
+				key := groupPartition{c.Group, c.Topic, index}
+				m.firstFetchDue[key] = cmp.Or(wasDue[key], m.lastTick.Add(firstFetchIntervals*m.cfg.Interval))
+				if m.lastTick < m.firstFetchDue[key] {
+					continue
+				}
 			}
-			lag, _ := grouplag.Records(c.Offsets[i], p.LogStart, end)
-			total += lag
 			if lag > maxLag {
 				worst, maxLag = p, lag
 			}
@@ -128,7 +156,8 @@ func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold i
 		p.Cause = "the group has no members"
 		next = advice.New("start its consumers, or remove it with `pawl group delete GROUP`")
 	case c.Offsets[slices.Index(c.Partitions, partition.Index)] < 0:
-		p.Cause = "the partition's consumer has committed no offset, so all records count"
+		p.Cause = "the partition's consumer has neither committed an offset nor fetched these records"
+		next = advice.New("find it with `pawl group describe GROUP`, and check whether it hangs")
 	}
 	return advised(p, next)
 }

@@ -51,8 +51,8 @@ type Config struct {
 	Interval  time.Duration
 	Broker    metadata.BrokerConfig // without dynamic settings
 	DataDir   string
-	// HighWatermark returns that of a local replica, or 0 if there is none.
-	HighWatermark func(topic string, index int32) int64
+	// Progress returns a consumer's fetch offset in a local replica, and the high watermark, which is 0 if there is no replica.
+	Progress func(topic string, index int32, consumer uint64) (fetched, highWatermark int64)
 }
 
 // peerTimeout is the silence after which a peer is unreachable.
@@ -106,6 +106,8 @@ type Monitor struct {
 	redundancy  redundancy
 	alerts      *alert.Manager
 	election    alert.Election // chooses the notifier
+
+	firstFetchDue map[groupPartition]clock.Instant // see firstFetchIntervals
 
 	// The state is saved at saveAt, or sooner if the hash of the notification log differs from savedDigest.
 	saveAt      clock.Instant
@@ -183,7 +185,7 @@ func (m *Monitor) Receive(msg *wire.HealthReport, now clock.Instant, wall int64)
 		return
 	}
 	if r := m.peers.receive(msg, now, wall); r != nil {
-		recordEnds(r.Commits, m.cfg.HighWatermark)
+		m.recordPositions(r.Commits)
 		m.alerts.Merge(r.Log)
 		m.timeline.addReported(wall, r.Events...)
 		// The peer set keeps r as the peer's latest report, and these parts are no longer needed.
@@ -214,6 +216,7 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 	// offsets. So the offsets of the groups that this node coordinates are divided by leader. This node's
 	// share is used here, and the others are sent with the reports.
 	commits := commitsByLeader(&v.Sample)
+	m.recordPositions(commits[m.cfg.Node])
 	m.buildLocalReport(v, in, commits[m.cfg.Node])
 	m.electNotifier(v)
 
@@ -254,7 +257,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}
-	lags, lagging := measureLag(&v.Sample, commits, v.rule(health.ConsumerLag).Threshold)
+	lags, lagging := m.measureLag(&v.Sample, commits, v.rule(health.ConsumerLag).Threshold)
 	m.localReport = report{
 		Connected:  v.hasControllerContact(),
 		Stalled:    v.Disk.Stalled,

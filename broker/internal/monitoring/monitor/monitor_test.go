@@ -188,6 +188,19 @@ func TestLagAndRebalancesCrossNodes(t *testing.T) {
 	c.expect(long, `consumer-lag/group "<b>\n?" firing`)
 }
 
+func TestMemberHasTimeForItsFirstFetch(t *testing.T) {
+	c := newCluster(t, 1)
+	n := c.nodes[3]
+	n.sample.Partitions = []telemetry.Partition{{Topic: "orders", Leader: true, HighWatermark: 150_000, RetentionBytes: -1, RetentionMillis: -1}}
+	n.sample.Groups = []telemetry.Group{{ID: "g", Members: 1, Offsets: []telemetry.GroupOffset{{Topic: "orders", Offset: -1, Consumer: 1}}}}
+	for _, want := range []bool{false, true} {
+		c.run(25 * time.Second)
+		if got := slices.ContainsFunc(n.status.Notices, func(p health.Problem) bool { return p.Kind == health.ConsumerLag }); got != want {
+			t.Errorf("the lag is a notice: %t, want %t", got, want)
+		}
+	}
+}
+
 func TestAbandonedGroupsDoNotDisplaceTheLagAlertOfALiveOne(t *testing.T) {
 	offsets := []telemetry.GroupOffset{{Topic: "orders", Offset: 100}}
 	// The sizes exceed the alerts of a rule, the problems of a report, and the offsets for one leader.

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -112,17 +113,40 @@ func TestGeneratedGroupsHaveOneLag(t *testing.T) {
 		} else if kind == stopped {
 			continue
 		}
-		c.join(client, id, kind, assigned)
+		member := c.Client(kgo.ClientID(id), kgo.ConnIdleTimeout(15*time.Minute))
+		c.join(member, id, kind, assigned)
 		lags[id] = 0
 		for p := range int32(partitions) {
 			commit, isCommitted := commits.Lookup("t", p)
-			if isCommitted || slices.Contains(assigned, p) {
-				lag := max(ends[p]-max(commit.At, starts[p]), 0)
+			position := max(commit.At, starts[p])
+			if rng.IntN(3) > 0 {
+				fetched := min(starts[p]+rng.Int64N(2*ends[p]), ends[p])
+				c.fetch(member, p, fetched)
+				if !isCommitted {
+					position = fetched
+				}
+			}
+			if isCommitted || kind != stopped && slices.Contains(assigned, p) {
+				lag := max(ends[p]-position, 0)
 				lags[id], fires[id], total = lags[id]+lag, fires[id] || lag > threshold, total+lag
 			}
 		}
 	}
 	testcluster.Await(t, func() error { return c.compareLags(lags, fires, total) })
+}
+
+// fetch sends one Fetch for a partition of the topic t to its leader.
+func (c *cluster) fetch(client *kgo.Client, partition int32, offset int64) {
+	topics, err := kadm.NewClient(client).ListTopics(c.t.Context(), "t")
+	c.must(err)
+	req, p := kmsg.NewFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset = partition, offset
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: topics["t"].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	testcluster.Await(c.t, func() error {
+		resp, err := req.RequestWith(c.t.Context(), client.Broker(int(topics["t"].Partitions[partition].Leader)))
+		c.must(err)
+		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	})
 }
 
 func (c *cluster) compareLags(lags map[string]int64, fires map[string]bool, total int64) error {
