@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Zones returns the names of the zones, sorted.
@@ -55,6 +56,28 @@ func (s *Scenario) FormatLayout() string {
 	// A default that every topic overrides is an error in a file.
 	effective := slices.DeleteFunc(slices.Clone(s.Settings), func(setting Setting) bool { return !s.inherited(setting.Name) })
 	fmt.Fprintf(&b, "settings: %s\n", effective.format())
+	return b.String()
+}
+
+// FormatEvents returns the events as the file lists them.
+func (s *Scenario) FormatEvents() string {
+	var b strings.Builder
+	b.WriteString("events:\n")
+	optional := func(key string, d time.Duration) {
+		if d > 0 {
+			fmt.Fprintf(&b, ", %s: %v", key, d)
+		}
+	}
+	for _, e := range s.Events {
+		fmt.Fprintf(&b, "  - {at: %v, action: %s, nodes: %s", e.At, e.Action, s.List(e.Nodes))
+		if e.Peers != nil {
+			fmt.Fprintf(&b, ", peers: %s", s.List(e.Peers))
+		}
+		optional("delay", e.Delay)
+		optional("from", e.From)
+		optional("for", e.For)
+		b.WriteString("}\n")
+	}
 	return b.String()
 }
 

@@ -230,7 +230,7 @@ func (s *Scenario) parseEvent(v value) {
 		v.fail("more than %d events", maxEvents)
 		return
 	}
-	f := v.fields("at", "action", "zone", "nodes", "peers", "for", "delay")
+	f := v.fields("at", "action", "zone", "nodes", "peers", "for", "delay", "from")
 	e := Event{
 		Line:   v.line,
 		At:     f["at"].required().duration(0, maxDuration),
@@ -239,7 +239,9 @@ func (s *Scenario) parseEvent(v value) {
 		For:    f["for"].duration(time.Millisecond, maxDuration),
 		Delay:  f["delay"].duration(time.Millisecond, maxDiskDelay),
 	}
-	f["action"].check(checkChoice(e.Action, PowerOff, Kill, Stop, Isolate, SlowDisk, RollingRestart, Drain, Pause, Cut, DropLarge))
+	e.From = f["from"].duration(0, e.At)
+	f["action"].check(checkChoice(e.Action, PowerOff, Kill, Stop, Isolate, SlowDisk, RollingRestart, Drain, Pause, Cut, DropLarge,
+		HangDisk, FillDisk, EmptyDisk, RestoreDisk, UnmountJournal))
 	switch hasZone, hasNodes := f["zone"].given(), f["nodes"].given(); {
 	case hasZone && !hasNodes:
 		e.Nodes = s.nodesWhere(func(n Node) bool { return n.Zone == e.Zone && !(e.Action == Drain && n.ControllerOnly) })
@@ -255,6 +257,8 @@ func (s *Scenario) parseEvent(v value) {
 		f["zone"].fail("%s has no brokers", e.Zone)
 	case e.At >= s.Load.Duration || e.At+e.For > s.Load.Duration:
 		v.fail("the event outlasts the load of %v; raise its duration", s.Load.Duration)
+	case f["from"].given() && e.Action != RestoreDisk:
+		f["from"].fail("applies only to %s", RestoreDisk)
 	case e.Action == SlowDisk:
 		f["delay"].required()
 	case e.Delay > 0:
@@ -270,6 +274,23 @@ func (s *Scenario) parseEvent(v value) {
 		f["peers"].fail("applies only to %s and %s", Cut, DropLarge)
 	}
 	s.Events = append(s.Events, e)
+	s.checkDiskLoss(v)
+}
+
+// checkDiskLoss keeps the events within what pawl's guarantees cover, which is the loss of one node's files.
+func (s *Scenario) checkDiskLoss(v value) {
+	var nodes []int
+	for _, e := range s.Events {
+		if e.Action.Destroys() {
+			nodes = append(nodes, e.Nodes...)
+		}
+	}
+	switch hidesJournal := s.Has(UnmountJournal); {
+	case (len(nodes) > 0 || hidesJournal) && s.Voters < 3:
+		v.fail("%s, %s and %s need three or more voters", EmptyDisk, RestoreDisk, UnmountJournal)
+	case len(nodes) > 1 || len(nodes) > 0 && hidesJournal:
+		v.fail("only one disk can be emptied or restored, once, and not beside %s", UnmountJournal)
+	}
 }
 
 // parsePeers returns the other ends of some nodes' links, by default all nodes.

@@ -91,7 +91,20 @@ const (
 	Pause          Action = "pause"
 	Cut            Action = "cut"
 	DropLarge      Action = "drop-large"
+	HangDisk       Action = "hang-disk"
+	FillDisk       Action = "fill-disk"
+	EmptyDisk      Action = "empty-disk"
+	RestoreDisk    Action = "restore-disk"
+	UnmountJournal Action = "unmount-journal"
 )
+
+// Destroys reports whether the action removes durable data for good.
+func (a Action) Destroys() bool { return a == EmptyDisk || a == RestoreDisk }
+
+// Has reports whether some event has one of the actions.
+func (s *Scenario) Has(actions ...Action) bool {
+	return slices.ContainsFunc(s.Events, func(e Event) bool { return slices.Contains(actions, e.Action) })
+}
 
 // OnLinks reports whether the action affects the links between an event's nodes and its peers.
 func (a Action) OnLinks() bool { return a == Cut || a == DropLarge }
@@ -107,6 +120,7 @@ type Event struct {
 	// For is how long the event lasts, or 0 until the load ends. In a rolling restart it is each node's downtime.
 	For   time.Duration
 	Delay time.Duration // added to each sync by SlowDisk
+	From  time.Duration // when the copy was taken that RestoreDisk puts back
 }
 
 // latency is the round-trip time between two zones, or with empty names between any two others.

@@ -25,6 +25,7 @@ import (
 // incidentFlags holds the flags of pawlsim incidents.
 type incidentFlags struct {
 	scenario, out, report, accepted     string
+	sequences, baseline                 string
 	pairs, list, print, tighten, asJSON bool
 	seed                                uint64
 	jobs                                int
@@ -39,14 +40,18 @@ func incidentsCommand() *cobra.Command {
 		Long: "Stop, kill, power off, pause, isolate or slow down nodes and zones, and break their links. For each\n" +
 			"incident, report how long producers, consumers and transactions stopped, and what was lost.\n" +
 			"A NAME selects one incident, or all that have its parts, as kill/controller does.\n" +
+			"With --sequences, generate several faults from each seed, and require that the clients resume.\n" +
 			"The exit status is 1 if an incident breaks a check, does not finish, or is worse than --accepted.",
 		Example: "  pawlsim incidents --scenario cluster.yaml --out incidents.html\n" +
 			"  pawlsim incidents three-isr/kill\n" +
+			"  pawlsim incidents --sequences 1-100\n" +
 			"  pawlsim incidents three-isr/kill/all/2s/one-lost --print",
 		RunE: c.run,
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.scenario, "scenario", "", "take the layout from this file, such as pawl cluster scenario writes; its load and events are replaced")
+	f.StringVar(&c.sequences, "sequences", "", "run the generated sequences of these seeds instead, such as 1-100; the NAME sequence/7 selects one")
+	f.StringVar(&c.baseline, "baseline", "", "fail if an incident is worse than with this pawlsim binary")
 	f.BoolVar(&c.pairs, "pairs", false, "add multiple and temporary failures to the single ones (default true without --scenario)")
 	f.BoolVar(&c.list, "list", false, "print the names of the incidents, and run none")
 	f.BoolVar(&c.print, "print", false, "print one incident as a scenario file")
@@ -63,7 +68,7 @@ func incidentsCommand() *cobra.Command {
 
 func (c *incidentFlags) validate(changed func(flag string) bool) error {
 	for _, mode := range []string{"list", "print", "report"} {
-		for _, other := range strings.Fields("list print report out json accepted jobs cpu-limit") {
+		for _, other := range strings.Fields("list print report out json accepted baseline jobs cpu-limit") {
 			if mode != other && changed(mode) && changed(other) {
 				return fmt.Errorf("--%s cannot be used with --%s", other, mode)
 			}
@@ -74,6 +79,8 @@ func (c *incidentFlags) validate(changed func(flag string) bool) error {
 		return errors.New("--scenario needs a file")
 	case (c.tighten || changed("accepted")) && c.accepted == "":
 		return errors.New("name the file of accepted results with --accepted")
+	case changed("baseline") && (c.baseline == "" || c.accepted != ""):
+		return errors.New("--baseline needs a binary, and cannot be used with --accepted")
 	case c.jobs <= 0 || c.cpuLimit <= 0:
 		return errors.New("--jobs and --cpu-limit must be positive")
 	case c.seed > math.MaxInt64/2:
@@ -85,6 +92,9 @@ func (c *incidentFlags) validate(changed func(flag string) bool) error {
 func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []string) ([]incident.Incident, error) {
 	if err := c.validate(changed); err != nil {
 		return nil, err
+	}
+	if changed("sequences") || len(names) > 0 && strings.HasPrefix(names[0], incident.SequencePrefix) {
+		return c.selectSequences(changed, names)
 	}
 	if c.scenario == "" {
 		return incident.Select(incident.Builtin(), c.pairs || !changed("pairs"), names)
@@ -98,6 +108,28 @@ func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []
 		return nil, fmt.Errorf("%s: %w", c.scenario, err)
 	}
 	return incident.Select([]*incident.Layout{layout}, c.pairs, names)
+}
+
+// maxSequences bounds the memory of the results.
+const maxSequences = 100_000
+
+func (c *incidentFlags) selectSequences(changed func(flag string) bool, names []string) (sequences []incident.Incident, err error) {
+	if slices.ContainsFunc([]string{"scenario", "pairs", "accepted", "out"}, changed) {
+		return nil, errors.New("--scenario, --pairs, --accepted and --out do not apply to sequences")
+	}
+	if changed("sequences") {
+		names = append(names, c.sequences)
+	}
+	for _, name := range names {
+		seeds, err := parseSeeds(strings.TrimPrefix(name, incident.SequencePrefix))
+		if err != nil || seeds.to-seeds.from >= uint64(maxSequences-len(sequences)) {
+			return nil, fmt.Errorf("sequences: got %q, want a seed or a range such as 1-100, and at most %d in all", name, maxSequences)
+		}
+		for n := range seeds.to - seeds.from + 1 {
+			sequences = append(sequences, incident.Sequence(seeds.from+n))
+		}
+	}
+	return sequences, nil
 }
 
 func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
@@ -157,6 +189,12 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 	if err != nil {
 		return fmt.Errorf("%w: --accepted %s: %w", errUsage, c.accepted, err)
 	}
+	if c.baseline != "" {
+		simplest, _ := incident.Select(incident.Builtin(), false, nil) // only a pattern can be wrong
+		if r := c.runIncident(c.baseline, simplest[0], c.seed); r.Figures == nil {
+			return fmt.Errorf("%w: --baseline %s cannot run incidents: %s", errUsage, c.baseline, r.Problem)
+		}
+	}
 	var page *os.File
 	if c.out != "" {
 		if page, err = os.Create(c.out); err != nil {
@@ -165,6 +203,9 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 		defer page.Close()
 	}
 	results := c.runAll(incidents, ratchet, stderr)
+	if i := slices.IndexFunc(results, incident.Result.CanShrink); i >= 0 {
+		results[i].Shrink(func(in incident.Incident) incident.Result { return c.runIncident("", in, results[i].Seed) })
+	}
 	report := incident.NewReport(c.command(), results)
 	switch {
 	case c.asJSON:
@@ -192,8 +233,10 @@ func (c *incidentFlags) runAll(incidents []incident.Incident, ratchet *incident.
 	for i, in := range incidents {
 		go func() {
 			slots <- struct{}{}
-			run := func(seed uint64) incident.Result { return c.runIncident(in, seed) }
+			run := func(seed uint64) incident.Result { return c.runIncident("", in, seed) }
 			switch {
+			case c.baseline != "":
+				results[i] = incident.Pair(c.seed, run, func(seed uint64) incident.Result { return c.runIncident(c.baseline, in, seed) })
 			case ratchet == nil:
 				results[i] = run(c.seed)
 			case c.tighten:
@@ -213,24 +256,29 @@ func (c *incidentFlags) runAll(incidents []incident.Incident, ratchet *incident.
 	return results
 }
 
-func (c *incidentFlags) runIncident(in incident.Incident, seed uint64) incident.Result {
+// runIncident uses this program if binary is empty.
+func (c *incidentFlags) runIncident(binary string, in incident.Incident, seed uint64) incident.Result {
 	var stderr bytes.Buffer
-	rep, err := c.runInWorker(in.Scenario(), seed, &stderr)
+	rep, err := c.runInWorker(binary, in.Scenario(), seed, &stderr)
 	switch v := rep.Violation; {
 	case err != nil:
 		firstLine, _, _ := strings.Cut(stderr.String(), "\n")
 		return in.NewResult(seed, incident.Unknown, cmp.Or(firstLine, strings.ReplaceAll(err.Error(), "\n", ", ")), nil)
 	case v == nil:
-		return in.NewResult(seed, rep.Verdict, "", rep.Measurements)
+		r := in.NewResult(seed, rep.Verdict, "", rep.Measurements)
+		r.Unchecked = rep.Unchecked
+		return r
 	case v.Check == endlessCheck:
 		return in.NewResult(seed, incident.Unknown, v.Text, nil)
 	default:
-		return in.NewResult(seed, rep.Verdict, v.Check+": "+v.Text, rep.Measurements)
+		r := in.NewResult(seed, rep.Verdict, "", rep.Measurements)
+		r.Fail(rep.Verdict, v.Check, v.Text)
+		return r
 	}
 }
 
 // runInWorker runs a scenario in a process of its own, so that a run that does not end affects no other.
-func (c *incidentFlags) runInWorker(scenario string, seed uint64, stderr io.Writer) (runReport, error) {
+func (c *incidentFlags) runInWorker(binary, scenario string, seed uint64, stderr io.Writer) (runReport, error) {
 	file, err := os.CreateTemp("", "pawlsim-incident-*.yaml")
 	if err != nil {
 		return runReport{}, err
@@ -240,7 +288,7 @@ func (c *incidentFlags) runInWorker(scenario string, seed uint64, stderr io.Writ
 	if err := errors.Join(err, file.Close()); err != nil {
 		return runReport{}, err
 	}
-	s := sweepFlags{runOptions: runOptions{scenario: file.Name()}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, cpuLimit: c.cpuLimit}
+	s := sweepFlags{runOptions: runOptions{scenario: file.Name()}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, binary: binary, cpuLimit: c.cpuLimit}
 	w, err := s.startWorker(0, 1, seedRange{seed, seed}, stderr)
 	if err != nil {
 		return runReport{}, err

@@ -104,6 +104,9 @@ func newRunReport(p plan.Plan, r *sim.Result, o *runOptions, wall time.Duration)
 // print prints the result of a run in a few lines, with the command that reproduces it.
 func (r *runReport) print(w io.Writer) {
 	fmt.Fprintf(w, "seed %d: %s", r.Seed, r.Verdict)
+	if m := r.Measurements; m != nil && m.Scenario != nil && stillStopped(m.Scenario) > 0 {
+		fmt.Fprintf(w, ", but %d of %d partitions stayed stopped", stillStopped(m.Scenario), len(m.Scenario.Partitions))
+	}
 	if r.Violation != nil {
 		fmt.Fprintf(w, " at %s\n  check: %s\n  found: %s", r.Violation.At, r.Violation.Check, r.Violation.Text)
 	}

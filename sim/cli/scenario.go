@@ -90,5 +90,11 @@ func scenarioConfig(s *scenariofile.Scenario) (swarm.Config, error) {
 	if defaults.Unsynced {
 		cfg.Load.Unsynced = 1
 	}
+	if s.Has(scenariofile.UnmountJournal) {
+		cfg.Disks.Journal = 1
+	}
+	if s.Has(scenariofile.FillDisk) {
+		cfg.Cleanup.ReserveBytes = 64 << 10 // as by default, the nodes watch their free space
+	}
 	return cfg, err
 }

@@ -20,13 +20,7 @@ func describeOutcome(m *sim.Measurements) string {
 	if o.Stopped > 0 {
 		stopped = fmt.Sprintf("%d of %d partitions stopped, for up to %s", o.Stopped, len(o.Partitions), tenths(o.LongestOutage))
 	}
-	ongoing := 0
-	for _, p := range o.Partitions {
-		if slices.ContainsFunc(p.Outages, func(o measure.Outage) bool { return o.Ongoing }) {
-			ongoing++
-		}
-	}
-	if ongoing > 0 {
+	if ongoing := stillStopped(o); ongoing > 0 {
 		stopped += fmt.Sprintf(", and %d had not resumed by the end", ongoing)
 	}
 	text := fmt.Sprintf("%s; %d of %d acknowledged records were lost", stopped, m.Lost, m.Acknowledged)
@@ -34,6 +28,16 @@ func describeOutcome(m *sim.Measurements) string {
 		text += "; the recovery needed an operator"
 	}
 	return text
+}
+
+// stillStopped counts the partitions that had not resumed when the load ended.
+func stillStopped(o *measure.Outcome) (n int) {
+	for _, p := range o.Partitions {
+		if slices.ContainsFunc(p.Outages, func(o measure.Outage) bool { return o.Ongoing }) {
+			n++
+		}
+	}
+	return n
 }
 
 // outcomeTables lists the events, the operator's steps and the affected partitions, if there are any.
@@ -70,7 +74,15 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 			applications.Rows = append(applications.Rows, []string{string(a.Kind), fmt.Sprint(a.Coordinator), a.Partition, describeOutages(a.Outages)})
 		}
 	}
-	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	stalls := film.Table{Title: "Still stopped at the end", Heading: []string{"still stopped", "because"}}
+	for _, s := range o.Stalls {
+		reason := s.Explain()
+		if s.HiddenFrom != "" {
+			reason += "; it is hidden from " + s.HiddenFrom
+		}
+		stalls.Rows = append(stalls.Rows, []string{s.Subject, reason})
+	}
+	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications, stalls}, func(t film.Table) bool { return len(t.Rows) == 0 })
 }
 
 func worstFirst(partitions []measure.PartitionOutcome) []measure.PartitionOutcome {
@@ -91,12 +103,23 @@ func describeOutages(outages []measure.Outage) string {
 		if o.Ongoing {
 			end = "the end"
 		}
-		parts = append(parts, fmt.Sprintf("%s to %s: %s", tenths(o.Start), end, o.Cause))
+		parts = append(parts, fmt.Sprintf("%s to %s: %s", tenths(o.Start), end, describeCauses(o)))
 	}
 	if len(outages) > maxListed {
 		parts = append(parts, fmt.Sprintf("%d more", len(outages)-maxListed))
 	}
 	return cmp.Or(strings.Join(parts, "; "), "none")
+}
+
+func describeCauses(o measure.Outage) string {
+	if len(o.Causes) < 2 {
+		return o.Cause
+	}
+	text := o.Causes[0].Cause
+	for _, phase := range o.Causes[1:] {
+		text += fmt.Sprintf(", from %s %s", tenths(phase.Start), phase.Cause)
+	}
+	return text
 }
 
 // nodeTable relates the simulator's names for the nodes to the ids of the file.

@@ -61,16 +61,16 @@ func (c *Cluster) QuorumSurvives(without ...metadata.NodeID) bool {
 	voters := controller.Voters()
 	remaining := 0
 	for _, node := range voters {
-		if c.Machine(node).isSoleVoterWithID() && !slices.Contains(without, node) {
+		if c.Machine(node).IsSoleVoterWithID() && !slices.Contains(without, node) {
 			remaining++
 		}
 	}
 	return 2*remaining > len(voters)
 }
 
-// isSoleVoterWithID reports whether the node is a voter and the only member with its id. After a
+// IsSoleVoterWithID reports whether the node is a voter and the only member with its id. After a
 // disk replacement the previous incarnation keeps the vote for a while.
-func (m *Machine) isSoleVoterWithID() bool {
+func (m *Machine) IsSoleVoterWithID() bool {
 	entries := 0
 	for _, v := range m.Node.Quorum().Members() {
 		if metadata.NodeID(v.Node) != m.NodeID() {

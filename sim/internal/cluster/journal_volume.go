@@ -57,7 +57,7 @@ func (m *Machine) journalSettings() Settings {
 // mountJournalVolume decides whether a process that starts finds its journal volume. If not, it lacks a disk, and the
 // operator mounts the volume at the next restart.
 func (m *Machine) mountJournalVolume() {
-	m.volumeHidden, m.MountsLate = m.MountsLate, false
+	m.volumeHidden, m.MountsLate = m.MountsLate || m.JournalUnmounted, false
 	m.cluster.Check.JournalVolumeHidden(m.Index, m.volumeHidden)
 	if m.volumeHidden {
 		m.HasMountedLate = true

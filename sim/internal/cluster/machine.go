@@ -52,6 +52,8 @@ type Machine struct {
 	JournalVolume *simdisk.Disk
 	// MountsLate has the next process find the journal volume empty, and HasMountedLate says that any has.
 	MountsLate, HasMountedLate bool
+	// JournalUnmounted is MountsLate for every process, until it is cleared.
+	JournalUnmounted bool
 	// Node is nil while no process runs.
 	Node Node
 	// Generation increases when a process starts or ends, which cancels its events.
@@ -191,7 +193,7 @@ func (m *Machine) SetDrift(ppm int64) {
 
 // Heal ends the faults of the machine's disk, clocks and process. Corruption stays.
 func (m *Machine) Heal() {
-	m.MountsLate = false
+	m.MountsLate, m.JournalUnmounted = false, false
 	if m.volumeHidden {
 		m.Kill() // the next process finds its journal volume
 	}

@@ -154,6 +154,15 @@ func (a *application) repeat(commit func() bool) {
 	}
 }
 
+// statePartition returns the partition of the application's coordinator.
+func (a *application) statePartition() history.Partition {
+	index := metadata.GroupPartition(a.coordinator.Name, int32(len(a.run.Scenario.Brokers())))
+	if a.result.Kind == Consumer {
+		return history.Partition{Topic: metadata.ConsumerOffsets, Index: index}
+	}
+	return history.Partition{Topic: metadata.TransactionState, Index: index}
+}
+
 func (a *application) backOff() { a.client.Sleep(cmp.Or(a.run.load.Backoff, retryBackoff)) }
 
 // stopped reports whether the application is in an outage. A commit takes up to three requests or replicated writes.

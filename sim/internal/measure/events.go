@@ -10,12 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
@@ -34,14 +36,21 @@ type EventOutcome struct {
 // is down for as long as any event holds it.
 type eventRunner struct {
 	*cluster.Cluster
-	admin    *kafka.Cluster
-	holds    []int // by machine
-	outcomes []EventOutcome
+	admin           *kafka.Cluster
+	holds           []int            // by machine
+	fills, unmounts []int            // by machine, the events in force
+	copied          simdisk.Contents // for the event that restores a disk
+	offsetAtRestore metadata.Offset  // of the newest metadata at that event
+	outcomes        []EventOutcome
 }
 
 func startEvents(c *cluster.Cluster, admin *kafka.Cluster) *eventRunner {
 	r := &eventRunner{Cluster: c, admin: admin, holds: make([]int, len(c.Machines)), outcomes: []EventOutcome{}}
+	r.fills, r.unmounts = slices.Clone(r.holds), slices.Clone(r.holds)
 	for i, e := range c.Scenario.Events {
+		if e.Action == scenariofile.RestoreDisk {
+			r.after(e.From, func() { r.copied = r.Machines[e.Nodes[0]].Disk.Contents() })
+		}
 		target := "node " + strings.Trim(fmt.Sprint(c.Scenario.IDs(e.Nodes)), "[]")
 		if e.Zone != "" {
 			target = "zone " + e.Zone
@@ -61,13 +70,16 @@ func startEvents(c *cluster.Cluster, admin *kafka.Cluster) *eventRunner {
 func (r *eventRunner) lastChange() (last time.Duration) {
 	for i, e := range r.Scenario.Events {
 		o := r.outcomes[i]
-		endsByItself := e.Action == scenariofile.RollingRestart || e.Action == scenariofile.Drain
-		if endsByItself && o.End == 0 && o.Rejected == "" {
+		if endsByItself(e) && o.End == 0 && o.Rejected == "" {
 			return r.Scenario.Load.Duration
 		}
 		last = max(last, e.At+e.For, o.End)
 	}
 	return last
+}
+
+func endsByItself(e scenariofile.Event) bool {
+	return e.Action == scenariofile.RollingRestart || e.Action == scenariofile.Drain
 }
 
 // after calls f after a delay, unless the load has ended by then.
@@ -144,6 +156,8 @@ func (r *eventRunner) impair(e scenariofile.Event) (undos []func()) {
 			undos = append(undos, r.holdDown(m, m.Kill))
 		case scenariofile.Stop:
 			undos = append(undos, r.holdDown(m, m.Shutdown))
+		default:
+			undos = append(undos, r.impairDisk(m, e))
 		}
 	}
 	return undos
@@ -160,14 +174,19 @@ func (r *eventRunner) forLinks(m *cluster.Machine, peers []int, change func(from
 }
 
 func (r *eventRunner) holdDown(m *cluster.Machine, endProcess func()) (release func()) {
-	r.holds[m.Index]++
 	m.HeldDown = true
 	endProcess()
-	return func() {
-		r.holds[m.Index]--
-		if r.holds[m.Index] == 0 {
-			m.ReleaseHold()
+	return countEvent(&r.holds[m.Index], m.ReleaseHold)
+}
+
+// finish returns the machines to service once their faults are healed.
+func (r *eventRunner) finish() {
+	for _, m := range r.Machines {
+		if m.DiskBusyUntil > r.Kernel.Now() { // jobs that began on a hung disk end only with their process
+			m.Kill()
+			m.DiskBusyUntil, m.DiskDelayedUntil = 0, 0
 		}
+		m.ReleaseHold()
 	}
 }
 

@@ -48,6 +48,7 @@ type run struct {
 	recovery     recovery
 	events       *eventRunner
 	obstacles    *obstacleHistory
+	stalls       []Stall
 }
 
 // Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
@@ -86,11 +87,12 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	})
 	r.haltApplications()
 	cost := r.costSince(costBefore)
+	if c.Scenario != nil {
+		r.stalls = r.findStalls()
+	}
 	faults.Stop()
 	if c.Scenario != nil {
-		for _, m := range c.Machines {
-			m.ReleaseHold()
-		}
+		r.events.finish()
 	}
 	faults.StartRepairs()
 
@@ -127,6 +129,9 @@ func (r *run) setUp() bool {
 			r.Check.AllowUnsyncedAppends(p.Partition)
 		}
 		r.LossyTopics[p.Topic] = p.Unclean
+	}
+	if r.losesDisk() {
+		r.Check.AllowDocumentedLoss()
 	}
 	r.leaders = watchLeaders(r.Cluster)
 	if load.Consumers > 0 {

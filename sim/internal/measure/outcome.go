@@ -30,6 +30,7 @@ type Outcome struct {
 	Elections           int                  `json:"elections"`
 	ControllerElections int                  `json:"controller_elections"`
 	Applications        []ApplicationOutcome `json:"applications,omitempty"`
+	Stalls              []Stall              `json:"stalls,omitempty"`
 }
 
 // PartitionOutcome describes one partition. Its counts are defined as in Measurements.
@@ -56,6 +57,14 @@ type Outage struct {
 	Ongoing bool `json:"ongoing,omitempty"`
 	// Cause is the obstacle that the partition had for most of the time, or its present one if the outage is ongoing.
 	Cause string `json:"cause"`
+	// Causes lists a partition's obstacles in turn.
+	Causes []Phase `json:"causes,omitempty"`
+}
+
+// Phase is the part of an outage that has one cause.
+type Phase struct {
+	Start time.Duration `json:"start_ns"`
+	Cause string        `json:"cause"`
 }
 
 // obstacleHistory samples what keeps each partition from acknowledging records.
@@ -84,6 +93,10 @@ func (h *obstacleHistory) obstacle(p *metadata.Partition, acksAll bool) string {
 	hasFaultyLink := func(follower metadata.NodeID) bool {
 		return h.Net.DisturbedUntil(h.Machine(p.Leader).Host(), h.Machine(follower).Host()) >= h.Kernel.Now()
 	}
+	hasFailedDisk := func(n metadata.NodeID) bool {
+		m := h.Machine(n)
+		return m.DiskHungUntil > h.Kernel.Now() || m.LacksDisk() || m.DiskWasFull && m.Node != nil && m.Node.Table().Disk().Full
+	}
 	producer := h.ClientHost(0)
 	running := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return h.Machine(n).Node == nil })
 	switch {
@@ -107,6 +120,8 @@ func (h *obstacleHistory) obstacle(p *metadata.Partition, acksAll bool) string {
 		return "an in-sync follower is unreachable"
 	case slices.ContainsFunc(p.ISR, func(n metadata.NodeID) bool { return h.Machine(n).CommitDelay > 0 }):
 		return "an in-sync replica has a slow disk"
+	case slices.ContainsFunc(p.ISR, hasFailedDisk):
+		return "an in-sync replica has a hung, full or missing disk"
 	case slices.ContainsFunc(p.ISR, hasFaultyLink):
 		return "a link between the replicas drops packets"
 	}
@@ -124,9 +139,23 @@ func (h *obstacleHistory) cause(partition int, o Outage) string {
 	return cause
 }
 
+// phases omits the obstacles that passed within the threshold of an outage.
+func (h *obstacleHistory) phases(partition int, o Outage) (phases []Phase) {
+	var current Phase
+	for at := o.Start; at+sampleInterval <= o.End; at += sampleInterval {
+		if obstacle := h.samples[partition][at/sampleInterval]; obstacle != current.Cause {
+			current = Phase{at, obstacle}
+		}
+		if current.Cause != "" && at-current.Start == AvailableWithin {
+			phases = append(phases, current)
+		}
+	}
+	return slices.CompactFunc(phases, func(a, b Phase) bool { return a.Cause == b.Cause })
+}
+
 // outcome summarizes a scenario's run. copies says how often the topics hold each offered record.
 func (r *run) outcome(copies []int) *Outcome {
-	out := &Outcome{Threshold: r.threshold(), Events: r.events.outcomes}
+	out := &Outcome{Threshold: r.threshold(), Events: r.events.outcomes, Stalls: r.stalls}
 	out.OperatorSteps = r.OperatorSteps
 	if c := r.recovery.controllers; len(c) > 0 {
 		out.Controller, out.ControllerElections = r.Scenario.Nodes[c[0]].ID, len(c)-1
@@ -148,7 +177,7 @@ func (r *run) outcome(copies []int) *Outcome {
 		}
 		p.Outages = findOutages(records, r.LoadStart, r.LoadEnd, out.Threshold)
 		for i, o := range p.Outages {
-			p.Outages[i].Cause = r.obstacles.cause(index, o)
+			p.Outages[i].Cause, p.Outages[i].Causes = r.obstacles.cause(index, o), r.obstacles.phases(index, o)
 			p.Stopped += o.End - o.Start
 			out.LongestOutage = max(out.LongestOutage, o.End-o.Start)
 		}

@@ -58,6 +58,7 @@ type sender struct {
 	queued    []int // the records that wait for a batch, oldest first
 	inFlight  []int // the records of batch
 	batch     record.Batch
+	ackedAt   clock.Instant // of the latest batch
 	// identity has the id, epoch and next sequence number of an idempotent producer. It is nil until InitProducerId has
 	// succeeded. Each partition has its own, so that starting over on one does not affect the others.
 	identity *record.Producer
@@ -86,7 +87,7 @@ func (p *producer) ready() bool {
 }
 
 func (p *producer) idle() bool {
-	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return len(s.inFlight) > 0 })
+	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return len(s.inFlight) > 0 && !needsRecovery(p.Cluster, s.partition.Partition) })
 }
 
 // start offers records to the partitions in turn for a time.
@@ -175,6 +176,7 @@ func (s *sender) needsIdentity() bool { return s.partition.idempotent(s.Cluster)
 func (s *sender) attempt() {
 	node := s.conns.Leader(s.partition.Partition)
 	switch {
+	case s.FaultsEnded && needsRecovery(s.Cluster, s.partition.Partition):
 	case len(s.inFlight) > 0 && s.expired(s.inFlight[0]):
 		s.identity = nil // the batch may have been stored, so its sequence numbers cannot be used again
 		s.nextBatch()
@@ -249,6 +251,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 }
 
 func (s *sender) acknowledge(node int, sentAt clock.Instant) {
+	s.ackedAt = s.Kernel.Now()
 	for _, index := range s.inFlight {
 		r := &s.records[index]
 		r.acked = true

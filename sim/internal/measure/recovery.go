@@ -25,6 +25,10 @@ func (w *recovery) sample(r *run) (settled bool) {
 	if m := r.Controller(); m != nil {
 		w.controllers = slices.Compact(append(w.controllers, m.Index))
 	}
+	if slices.ContainsFunc(r.Machines, r.trustsOldMetadata) {
+		r.Exempt.Skip("the run ended when a restored voter was trusted after pawl.recovery.wait.ms")
+		r.Aborted = true
+	}
 	now := r.Kernel.Now()
 	if now < w.sampleAt {
 		return false

@@ -51,7 +51,7 @@ var kinds = []struct{ title, patterns, rule string }{
 	{"A node loses power, pauses or is isolated", "power-off/voter power-off/broker pause/voter pause/broker isolate/voter isolate/broker", "fencing after missing heartbeats"},
 	{"The same happens to the controller", "power-off/controller pause/controller isolate/controller", "the voters elect a controller first"},
 	{"The controller's zone loses power", "power-off/controller-zone/lasting", "a new controller waits four times as long for heartbeats"},
-	{"Syncs take 100 ms longer", "slow-disk", "requests only get slower"},
+	{"A node's syncs take 600 ms longer", "slow-disk/controller/lasting slow-disk/voter/lasting slow-disk/broker/lasting", "requests only get slower"},
 	{"A link to the controller is cut", "cut/controller+voter/lasting cut/controller+broker/lasting", "the broker is fenced"},
 	{"The controller is cut from all brokers that do not vote", "from-brokers", "it fences them, and [resigns](cluster.md#broken-links)"},
 	{"Another link is cut", "cut/voter+voter/lasting cut/voter+broker/lasting cut/broker+broker/lasting", "[the follower leaves the ISR, and requests are relayed](cluster.md#broken-links)"},

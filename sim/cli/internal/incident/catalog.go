@@ -82,7 +82,7 @@ func product(layouts []*Layout) (all []Incident) {
 			for _, v := range l.victims {
 				for _, length := range lengths {
 					for _, variant := range variants {
-						all = append(all, Incident{l, fault, v, length, variant})
+						all = append(all, Incident{layout: l, fault: fault, victims: v, length: length, variant: variant})
 					}
 				}
 			}

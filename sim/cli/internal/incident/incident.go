@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
 // Incident is one combination of the choices below.
@@ -20,6 +21,8 @@ type Incident struct {
 	victims victims
 	length  time.Duration
 	variant variant
+	// generated marks a Sequence, whose layout has its name and events. It makes none of the choices.
+	generated bool
 }
 
 type variant string
@@ -51,7 +54,12 @@ var (
 )
 
 // Name returns the stable name, such as three-isr/kill/all/2s/one-lost.
-func (in Incident) Name() string { return join(in.layout.name, string(in.fault), in.circumstances()) }
+func (in Incident) Name() string {
+	if in.generated {
+		return in.layout.name
+	}
+	return join(in.layout.name, string(in.fault), in.circumstances())
+}
 
 func (in Incident) circumstances() string {
 	length := "lasting"
@@ -89,7 +97,7 @@ func (in Incident) valid() bool {
 // single reports whether one node or link fails for good, or one zone of a user's layout.
 func (in Incident) single() bool {
 	switch {
-	case in.length != lasting || in.variant != together:
+	case in.generated || in.length != lasting || in.variant != together:
 		return false
 	case in.fault.OnLinks():
 		return in.victims.scope == twoNodes
@@ -109,6 +117,8 @@ const (
 func (in Incident) patience() time.Duration {
 	hasOwnTimeouts := slices.ContainsFunc(in.layout.scenario.Settings, func(s scenariofile.Setting) bool { return strings.HasSuffix(s.Name, ".ms") })
 	switch {
+	case in.generated:
+		return measure.ResumeWithin
 	case in.variant == oneLost || in.variant == afterLoss || in.variant == voterLost:
 		return 110 * time.Second // the voters and the partitions may wait for the lost node one after the other
 	case in.single() && !in.fault.OnLinks() && !hasOwnTimeouts:
@@ -120,11 +130,17 @@ func (in Incident) patience() time.Duration {
 // Scenario returns the incident as a scenario file.
 func (in Incident) Scenario() string {
 	s := *in.layout.scenario
-	events, end := in.events()
+	if !in.generated {
+		s.Events = in.events()
+	}
+	var end time.Duration
+	for _, e := range s.Events {
+		end = max(end, e.At+e.For)
+	}
 	settle, clients := "6s", "rate: 1, applications: true"
 	if in.length >= turnInterval {
 		settle = "3s" // the cluster has reacted to the fault already
-	} else if in.fault.OnLinks() {
+	} else if s.Has(scenariofile.Cut, scenariofile.DropLarge) {
 		settle = "10s" // a broken link takes longer to detect
 	}
 	if in.variant == acksOne {
@@ -136,32 +152,26 @@ func (in Incident) Scenario() string {
 		}
 	}
 	recordBytes := 100
-	if in.fault == scenariofile.DropLarge {
+	if s.Has(scenariofile.DropLarge) {
 		recordBytes = 1500
 	}
-	return fmt.Sprintf("# %s\n%sload: {duration: %v, settle: %s, %s, burst: 6, record-bytes: %d, backoff: 250ms}\nevents:\n%s",
-		in.Name(), s.FormatLayout(), end+in.patience(), settle, clients, recordBytes, events)
+	return fmt.Sprintf("# %s\n%sload: {duration: %v, settle: %s, %s, burst: 6, record-bytes: %d, backoff: 250ms}\n%s",
+		in.Name(), s.FormatLayout(), end+in.patience(), settle, clients, recordBytes, s.FormatEvents())
 }
 
-// events returns the entries of the timeline, and the time of its last change.
-func (in Incident) events() (text string, end time.Duration) {
+func (in Incident) events() (events []scenariofile.Event) {
 	s, nodes := in.layout.scenario, in.victims.nodes
 	add := func(turn int, length time.Duration, nodes ...int) {
-		at := firstFault + time.Duration(turn)*turnInterval
-		text += fmt.Sprintf("  - {at: %v, action: %s, nodes: %s", at, in.fault, s.List(nodes))
-		if in.variant == fromBrokers {
-			text += ", peers: " + s.List(in.layout.nonVoters())
-		} else if in.fault.OnLinks() && len(nodes) > 1 {
-			text += ", peers: " + s.List(nodes)
+		e := scenariofile.Event{At: firstFault + time.Duration(turn)*turnInterval, Action: in.fault, Nodes: nodes, For: length}
+		switch {
+		case in.variant == fromBrokers:
+			e.Peers = in.layout.nonVoters()
+		case in.fault.OnLinks() && len(nodes) > 1:
+			e.Peers = nodes
+		case in.fault == scenariofile.SlowDisk:
+			e.Delay = in.layout.syncDelay
 		}
-		if in.fault == scenariofile.SlowDisk {
-			text += ", delay: 100ms"
-		}
-		if length != lasting {
-			text += fmt.Sprint(", for: ", length)
-		}
-		text += "}\n"
-		end = max(end, at+length)
+		events = append(events, e)
 	}
 	switch last := len(nodes) - 1; in.variant {
 	case inTurn: // the controller is last, or else the result would depend on its successor
@@ -180,5 +190,5 @@ func (in Incident) events() (text string, end time.Duration) {
 	default:
 		add(0, in.length, nodes...)
 	}
-	return text, end
+	return events
 }

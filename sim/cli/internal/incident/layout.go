@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 )
@@ -13,9 +14,10 @@ type Layout struct {
 	// Reduction says how the simulated partitions differ from those of the file, if they do.
 	Reduction string
 
-	name     string // empty for a user's layout
-	scenario *scenariofile.Scenario
-	victims  []victims
+	name      string // empty for a user's layout
+	scenario  *scenariofile.Scenario
+	victims   []victims
+	syncDelay time.Duration // of a slow disk
 	// represented lists, for each simulated partition, the file's topics that have such a partition.
 	represented [][]string
 }
@@ -53,7 +55,7 @@ func Builtin() (layouts []*Layout) {
 			for i := range s.Topics {
 				s.Topics[i].Replicas, s.Topics[i].Partitions = s.Spread(3), len(s.Brokers())
 			}
-			l := &Layout{name: shape.name + "-" + commit, scenario: s}
+			l := &Layout{name: shape.name + "-" + commit, scenario: s, syncDelay: 600 * time.Millisecond}
 			l.chooseVictims(l.role, func(zone string) string { return l.role(s.NodesIn(zone)[0]) + "-zone" })
 			layouts = append(layouts, l)
 		}
@@ -63,7 +65,7 @@ func Builtin() (layouts []*Layout) {
 
 // NewLayout takes over a user's scenario. Its nodes and zones are not symmetric, so each of them is a victim.
 func NewLayout(s *scenariofile.Scenario) (*Layout, error) {
-	l, before := &Layout{scenario: s}, s.Partitions()
+	l, before := &Layout{scenario: s, syncDelay: 100 * time.Millisecond}, s.Partitions()
 	l.reduce()
 	switch after := s.Partitions(); {
 	case after > scenariofile.MaxPartitions:

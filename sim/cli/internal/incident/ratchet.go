@@ -1,11 +1,13 @@
 package incident
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +24,7 @@ const (
 	confirmingSeeds = 3
 )
 
-const acceptedHeader = `# The accepted result of each incident; see docs/simulation/incidents.md. --tighten lowers the figures.
+const acceptedHeader = `# The accepted result of each incident, as figure+tolerance; see docs/simulation/incidents.md. --tighten lowers the figures.
 # To raise one, edit it and end its line with "# " and the reason. The checksum reveals an edit without a reason.
 `
 
@@ -34,11 +36,66 @@ type Ratchet struct {
 
 type accepted struct {
 	figures Figures
-	reason  string
+	// tolerances are how much each figure may grow. They are columnTolerance where the file has none.
+	tolerances Figures
+	reason     string
 }
 
+const columnTolerance = -1
+
+// accept returns the worst figures of some runs, with tolerances from their spread. None lets a figure double.
+func accept(runs []Figures) (a accepted) {
+	const retrySeconds = 0.3 // one more retry of a client
+	for i := range columns {
+		best, worst := endless, 0.0
+		for _, f := range runs {
+			best, worst = min(best, f[i]), max(worst, f[i])
+		}
+		a.figures[i] = worst
+		if i > transact {
+			a.tolerances[i] = math.Floor(min(worst-best, worst/2))
+		} else if worst != endless {
+			a.tolerances[i] = math.Round(10*min(worst-best+retrySeconds, worst/2)) / 10
+		}
+	}
+	return a
+}
+
+func (a accepted) row(name string) []string {
+	cells := a.figures.row(name)
+	for i, tolerance := range a.tolerances {
+		if tolerance != columnTolerance {
+			cells[i+1] += "+" + formatFigure(tolerance)
+		}
+	}
+	return cells
+}
+
+// limit returns the largest value of a figure that passes.
+func (a accepted) limit(i int) float64 {
+	switch {
+	case a.tolerances[i] != columnTolerance:
+		return math.Round(10*(a.figures[i]+a.tolerances[i])) / 10
+	case i > transact: // large counts vary more, unlike long outages, which timeouts determine
+		return a.figures[i]*1.25 + columns[i].tolerance
+	}
+	return a.figures[i] + columns[i].tolerance
+}
+
+// exceededBy returns the columns in which f does not pass.
+func (a accepted) exceededBy(f Figures) (worse []int) {
+	for i := range columns {
+		if f[i] > a.limit(i) {
+			worse = append(worse, i)
+		}
+	}
+	return worse
+}
+
+var cellPattern = regexp.MustCompile(`^(` + endlessText + `|\d{1,10}(?:\.\d)?)(?:\+(\d{1,10}(?:\.\d)?))?$`)
+
 func (a accepted) checksum(name string) string {
-	return fmt.Sprintf("%04x", uint16(crc32.ChecksumIEEE(fmt.Append(nil, a.figures.row(name)))))
+	return fmt.Sprintf("%04x", uint16(crc32.ChecksumIEEE(fmt.Append(nil, a.row(name)))))
 }
 
 // ParseRatchet reads a file of accepted results.
@@ -66,13 +123,13 @@ func (r *Ratchet) parseLine(line string) error {
 	}
 	name, a := fields[0], accepted{reason: strings.Join(strings.Fields(reason), " ")}
 	for i, c := range columns {
-		value, err := strconv.ParseUint(fields[i+1], 10, 32)
-		a.figures[i] = float64(value)
-		if fields[i+1] == endlessText && i <= transact {
-			a.figures[i] = endless
-		} else if err != nil {
-			return fmt.Errorf("%s: got %q, want a whole number", c.heading, fields[i+1])
+		m := cellPattern.FindStringSubmatch(fields[i+1])
+		if m == nil || m[1] == endlessText && i > transact {
+			return fmt.Errorf("%s: got %q, want a figure such as 3 or 0.6+0.2", c.heading, fields[i+1])
 		}
+		// The pattern admits only numbers.
+		a.figures[i], _ = strconv.ParseFloat(strings.Replace(m[1], endlessText, "Inf", 1), 64)
+		a.tolerances[i], _ = strconv.ParseFloat(cmp.Or(m[2], fmt.Sprint(columnTolerance)), 64)
 	}
 	if _, ok := r.accepted[name]; ok {
 		return fmt.Errorf("%s is listed twice", name)
@@ -95,7 +152,7 @@ func (r *Ratchet) String() string {
 		if a.reason != "" {
 			last = "- # " + a.reason // without a checksum, so that the reason cannot be dropped
 		}
-		fmt.Fprintf(w, "%s\t%s\n", strings.Join(a.figures.row(name), "\t"), last)
+		fmt.Fprintf(w, "%s\t%s\n", strings.Join(a.row(name), "\t"), last)
 	}
 	_ = w.Flush() // a Builder never fails
 	return b.String()
@@ -106,20 +163,6 @@ func (r *Ratchet) lookUp(name string) (accepted, bool) {
 	defer r.mu.Unlock()
 	a, ok := r.accepted[name]
 	return a, ok
-}
-
-// exceeds returns the columns in which f is worse than limit by more than the tolerance.
-func (f *Figures) exceeds(limit *Figures) (worse []int) {
-	for i, c := range columns {
-		tolerance := c.tolerance
-		if i > transact { // large counts vary more, unlike long outages, which timeouts determine
-			tolerance += limit[i] / 4
-		}
-		if f[i] > limit[i]+tolerance {
-			worse = append(worse, i)
-		}
-	}
-	return worse
 }
 
 // Check runs an incident, and sets the result's Regression if a figure stays worse with the following seeds.
@@ -136,10 +179,14 @@ func (r *Ratchet) confirm(first Result, run func(seed uint64) Result) Result {
 		first.Regression = "it has no accepted result; add one with --tighten"
 		return first
 	}
+	return a.confirm(first, run)
+}
+
+func (a accepted) confirm(first Result, run func(seed uint64) Result) Result {
 	best := *first.Figures
-	for n := uint64(1); n < confirmingSeeds && best.exceeds(&a.figures) != nil; n++ {
+	for n := uint64(1); n < confirmingSeeds && a.exceededBy(best) != nil; n++ {
 		next := run(first.Seed + n)
-		if next.Failed() {
+		if next.Failed() || next.Figures == nil {
 			return next
 		}
 		for i := range best {
@@ -147,7 +194,7 @@ func (r *Ratchet) confirm(first Result, run func(seed uint64) Result) Result {
 		}
 	}
 	var worse []string
-	for _, i := range best.exceeds(&a.figures) {
+	for _, i := range a.exceededBy(best) {
 		worse = append(worse, fmt.Sprintf("%s is %s, accepted %s", columns[i].heading, formatFigure(first.Figures[i]), formatFigure(a.figures[i])))
 	}
 	first.Regression = strings.Join(worse, "; ")
@@ -158,7 +205,7 @@ func (r *Ratchet) confirm(first Result, run func(seed uint64) Result) Result {
 func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 	first := run(seed)
 	a, known := r.lookUp(first.Name)
-	var worst Figures
+	var runs []Figures
 	for n, next := uint64(0), first; n < sampledSeeds; n++ {
 		if n > 0 {
 			next = run(seed + n)
@@ -166,21 +213,44 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 		if next.Failed() {
 			return next
 		}
-		for i := range worst {
-			worst[i] = max(worst[i], math.Ceil(next.Figures[i]))
-		}
-		if known && a.figures.exceeds(&worst) == nil {
+		runs = append(runs, *next.Figures)
+		if known && accept(runs).exceededBy(a.figures) == nil {
 			break
 		}
 	}
+	measured := accept(runs)
 	if !known {
-		a.figures = worst
+		a = measured
 	}
-	for _, i := range a.figures.exceeds(&worst) {
-		a.figures[i] = worst[i]
+	for _, i := range measured.exceededBy(a.figures) {
+		a.figures[i], a.tolerances[i] = measured.figures[i], measured.tolerances[i]
 	}
 	r.mu.Lock()
 	r.accepted[first.Name] = a
 	r.mu.Unlock()
 	return r.confirm(first, run)
+}
+
+// Pair is Check against the worst figures of another build, with the columns' tolerances. It compares only what clients
+// see, and nothing if that build cannot run the incident.
+func Pair(seed uint64, run, runBaseline func(seed uint64) Result) Result {
+	first := run(seed)
+	if first.Failed() || first.Figures == nil {
+		return first
+	}
+	a := accepted{figures: Figures{elections: endless, controllers: endless}}
+	for n := range uint64(sampledSeeds) {
+		baseline := runBaseline(seed + n).Figures
+		if baseline == nil {
+			return first
+		}
+		for i := range columns {
+			a.figures[i], a.tolerances[i] = max(a.figures[i], baseline[i]), columnTolerance
+		}
+		if a.exceededBy(*first.Figures) == nil {
+			break
+		}
+	}
+	first.Paired = true
+	return a.confirm(first, run)
 }

@@ -20,7 +20,7 @@ func outages(seconds ...float64) func(uint64) Result {
 
 func acceptingTwenty() *Ratchet {
 	r := &Ratchet{accepted: map[string]accepted{}}
-	r.Tighten(0, outages(18, 19.5, 17))
+	r.Tighten(0, outages(19, 20, 18.3))
 	return r
 }
 
@@ -36,7 +36,7 @@ func TestRatchet(t *testing.T) {
 		"stuck":                       {[]float64{endless}, true, 20},
 		"one slow seed":               {[]float64{25, 20}, false, 20},
 		"one fast seed":               {[]float64{5, 20}, false, 20},
-		"better":                      {[]float64{5, 6.5, 4}, false, 7},
+		"better":                      {[]float64{5, 6.5, 4}, false, 6.5},
 		"unknown":                     {[]float64{-1}, true, 20},
 		"worse, and then unknown":     {[]float64{25, -1}, true, 20},
 	} {
@@ -53,16 +53,43 @@ func TestRatchet(t *testing.T) {
 	}
 }
 
-func TestOnlyCountsHaveARelativeTolerance(t *testing.T) {
-	limit := Figures{produceAll: 48, lost: 48, elections: 2}
+func TestFiguresWithoutATolerance(t *testing.T) {
+	r, err := ParseRatchet("x 48 0 0 0 0 48 2 0 0 - # edited\ndedicated-isr/kill/broker/lasting 1 1 0 0 0 2 2 0 0 f492")
+	if err != nil {
+		t.Fatal(err)
+	}
 	got := Figures{produceAll: 55, lost: 55, elections: 3, repairs: 1}
-	if worse := got.exceeds(&limit); !reflect.DeepEqual(worse, []int{produceAll, elections, repairs}) {
+	if worse := r.accepted["x"].exceededBy(got); !reflect.DeepEqual(worse, []int{produceAll, elections, repairs}) {
 		t.Errorf("the worse columns are %v", worse)
 	}
 }
 
+func TestSmallCostsFailTheirRow(t *testing.T) {
+	a := accept([]Figures{{produceAll: 0.6, elections: 2}, {produceAll: 0, elections: 4}})
+	if worse := a.exceededBy(Figures{produceAll: 1.2, lost: 1, elections: 5}); !reflect.DeepEqual(worse, []int{produceAll, lost}) {
+		t.Errorf("the worse columns are %v", worse)
+	}
+}
+
+func TestPair(t *testing.T) {
+	for name, c := range map[string]struct {
+		own, baseline []float64
+		paired, fails bool
+	}{
+		"equal":                       {[]float64{5}, []float64{5}, true, false},
+		"stuck":                       {[]float64{endless}, []float64{5}, true, true},
+		"one slow seed":               {[]float64{50, 5}, []float64{5}, true, false},
+		"one lucky seed of the other": {[]float64{50}, []float64{5, 50}, true, false},
+		"the other cannot run it":     {[]float64{50}, []float64{-1}, false, false},
+	} {
+		if got := Pair(0, outages(c.own...), outages(c.baseline...)); got.Paired != c.paired || got.Failed() != c.fails {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
 func TestLooseningTakesAReason(t *testing.T) {
-	loosened := strings.Replace(acceptingTwenty().String(), " 20 ", " 30 ", 1)
+	loosened := strings.Replace(acceptingTwenty().String(), " 20+2 ", " 30+2 ", 1)
 	if _, err := ParseRatchet(loosened); err == nil {
 		t.Error("accepted an edit without a reason")
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 	pages "github.com/pawlbroker/pawl/sim/report"
 )
 
@@ -47,6 +49,9 @@ func (rep *Report) summary() []string {
 	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed, failed-unknown, unknown)}
 	if n := rep.count(Result.examinesTopics); n > 0 && failed == 0 && len(rep.Findings) == 0 {
 		lines = append(lines, fmt.Sprintf("No topic stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
+	}
+	if n := rep.count(func(r Result) bool { return r.Paired }); n > 0 {
+		lines = append(lines, fmt.Sprintf("The baseline could run %d of them.", n))
 	}
 	if rep.Reduction != "" {
 		lines = append(lines, rep.Reduction)
@@ -94,8 +99,39 @@ func (rep *Report) figures() film.Table {
 
 // Text returns the report for a terminal.
 func (rep *Report) Text() string {
+	if rep.Incidents[0].incident.generated {
+		return rep.sequencesText()
+	}
 	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{pages.FormatTables([]film.Table{rep.figures()}), legend})
 	return strings.TrimSpace(strings.Join(parts, "\n")) + "\n"
+}
+
+// sequencesText counts what the verdicts leave out, instead of listing the figures.
+func (rep *Report) sequencesText() string {
+	names, shrunk := map[string][]string{}, ""
+	for _, r := range rep.Incidents {
+		add := func(note string) { names[note] = slices.Compact(append(names[note], r.Name)) }
+		for _, reason := range r.Unchecked {
+			add("not fully checked: " + reason)
+		}
+		for _, s := range cmp.Or(r.Outcome, &measure.Outcome{}).Stalls {
+			add("a client stayed stopped: " + s.Explain())
+		}
+		shrunk += r.Shrunk
+	}
+	notes := film.Table{Title: "Exceptions", Heading: []string{"sequences", "example", "exception"}}
+	for _, note := range slices.Sorted(maps.Keys(names)) {
+		notes.Rows = append(notes.Rows, []string{fmt.Sprint(len(names[note])), names[note][0], note})
+	}
+	tables := rep.alerts()
+	if len(notes.Rows) > 0 {
+		tables = append(tables, notes)
+	}
+	parts := []string{pages.FormatTables(tables)}
+	if shrunk != "" {
+		parts = append(parts, "The first failure shrinks to this scenario:\n", shrunk)
+	}
+	return strings.TrimSpace(strings.Join(append(parts, rep.summary()...), "\n")) + "\n"
 }
 
 //go:embed page.html

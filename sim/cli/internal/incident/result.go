@@ -20,6 +20,14 @@ type Result struct {
 	Verdict string `json:"verdict"`
 	// Problem explains any verdict but ok.
 	Problem string `json:"problem,omitempty"`
+	// Check names the check that has failed, if any.
+	Check string `json:"check,omitempty"`
+	// Unchecked says why parts of the run were not checked.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// Shrunk is a smaller scenario that fails as this sequence does.
+	Shrunk string `json:"shrunk,omitempty"`
+	// Paired says that the figures were compared with those of another build.
+	Paired bool `json:"paired,omitempty"`
 	// Figures and Outcome are nil if the run could not be measured.
 	Figures *Figures         `json:"figures,omitempty"`
 	Outcome *measure.Outcome `json:"scenario,omitempty"`
@@ -45,7 +53,7 @@ const (
 	repairs
 )
 
-// columns has the tolerance of each figure, which docs/simulation/incidents.md derives.
+// columns has the tolerance of each figure that has none of its own.
 var columns = [...]struct {
 	heading, key string
 	tolerance    float64
@@ -92,7 +100,15 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		f[column] = max(f[column], stoppedSeconds(a.Outages))
 	}
 	r.Figures, r.Outcome = &f, o
+	if in.generated {
+		r.checkStalls()
+	}
 	return r
+}
+
+// Fail records that the run has failed a check.
+func (r *Result) Fail(verdict, check, text string) {
+	r.Verdict, r.Check, r.Problem = verdict, check, check+": "+text
 }
 
 func stoppedSeconds(outages []measure.Outage) float64 {

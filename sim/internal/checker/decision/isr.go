@@ -21,6 +21,8 @@ func (c change) checkISR() {
 		// Only the leader, which stays in the ISR, can tell that a follower has caught up.
 		// After an election under quorum commit, the other members join with the leader.
 		isElected := (node == next.Leader || mayTrail(old) && old.Leader == metadata.NoNode) && slices.Contains(old.ELR, node)
+		// An unverified election also compares the ineligible logs. The replication checker verifies the winner's.
+		isElected = isElected || node == next.Leader && next.UnverifiedEpoch > old.UnverifiedEpoch
 		if !isAvailable(c.after, next, node) || !isElected && !slices.Contains(next.ISR, old.Leader) {
 			c.fail("only a working replica joins the ISR", "it is unavailable, or no leader has proposed it", node)
 		}

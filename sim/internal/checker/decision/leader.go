@@ -13,9 +13,9 @@ import (
 // (Partition.Restarted) may have lost records. So they report their logs, and the controller elects the most
 // advanced. That is called a comparison of logs.
 
-// trustedELR returns the ELR members that may be elected without a comparison of logs.
+// trustedELR returns the ELR members that may be elected before they have reported their logs.
 func trustedELR(p *metadata.Partition) nodes {
-	if len(p.ELR) == 1 {
+	if len(p.Replicas) == 1 {
 		return p.ELR
 	}
 	return minus(p.ELR, p.Restarted)

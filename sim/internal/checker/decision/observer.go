@@ -176,7 +176,7 @@ func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 // result.
 func (o *observer) mayBeCorrupt(node metadata.NodeID) bool {
 	m := o.Machine(node)
-	corrupted := o.corrupted[m.Index] || m.Corrupted || o.Config.AltersFiles() || m.HasMountedLate
+	corrupted := o.corrupted[m.Index] || m.Corrupted || o.Config.AltersFiles() || m.HasMountedLate || o.Check.WasAltered(m.Index)
 	for disk := range m.Volumes {
 		for fault := range simdisk.Faults {
 			canCorrupt := fault != simdisk.PowerCut && fault != simdisk.NoSpace

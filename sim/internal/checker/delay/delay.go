@@ -30,6 +30,9 @@ import (
 const (
 	// sampleInterval is the least time between two samples of the machines. Every second sample also looks for waits.
 	sampleInterval = 10 * time.Millisecond
+	// scenarioRequestSamples spaces the checks of pending requests in a scenario, whose outages pile them up for minutes.
+	// Each is still checked when it completes.
+	scenarioRequestSamples = 40
 	// idleSamples is the number of samples between two inspections of the logs while nothing happens to them.
 	idleSamples = 10
 )
@@ -118,7 +121,9 @@ func (c *checker) sample() {
 		c.checkCommits()
 		c.inspectedAt = c.now()
 	}
-	c.checkPendingRequests()
+	if c.Scenario == nil || c.samples%scenarioRequestSamples == 0 {
+		c.checkPendingRequests()
+	}
 	maps.DeleteFunc(c.waits, func(_ waitKey, w *wait) bool { return w.sample != c.samples })
 }
 

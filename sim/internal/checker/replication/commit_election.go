@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -22,7 +23,12 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 		name.Topic = topic.OriginalName()
 	}
 	if !isUncleanElection(old, p) {
-		if c.leaderIsAlteredOnlyCopy(name, p) {
+		losesRecords := c.permitsLoss(name, old, p)
+		if losesRecords {
+			c.uncleanAllowed[name] = true // the partition now has two histories
+			c.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(name))
+		}
+		if losesRecords || c.leaderIsAlteredOnlyCopy(name, p) {
 			c.addEra(id, &era{firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, leaderWasAltered: true})
 		}
 		return
@@ -53,7 +59,8 @@ func isUncleanElection(old, next *metadata.Partition) bool {
 	// A leader from outside the ISR and the ELR is not enough evidence, because the previous leader may
 	// have added it to the ISR in the same change. It must also be Recovering or alone in the ISR.
 	wasElectable := slices.Contains(old.ISR, next.Leader) || slices.Contains(old.ELR, next.Leader)
-	return !wasElectable && (next.Recovering || len(next.ISR) == 1)
+	wasCompared := next.UnverifiedEpoch > old.UnverifiedEpoch // checkNewLeader then requires all committed records
+	return !wasElectable && !wasCompared && (next.Recovering || len(next.ISR) == 1)
 }
 
 // leaderIsAlteredOnlyCopy reports whether a partition that may have a single copy is led by a replica whose

@@ -26,6 +26,7 @@ type clusterModel struct {
 	logIDs     map[history.Partition]storage.LogID // the latest log with each name
 
 	uncleanAllowed, unsyncedAllowed, singleCopyAllowed map[history.Partition]bool
+	documentedLossAllowed                              bool
 }
 
 // statistics points to the counters of Checker.

@@ -119,9 +119,13 @@ func (c *checker) excusesStop(name history.Partition, p *metadata.Partition) boo
 	if c.Controller() == nil {
 		return c.Exempt.Excuses(exempt.Anywhere(), exempt.Damage()...)
 	}
-	return c.excusesDamage(name, p.Replicas) || slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
-		return hasDiverged(c.Machine(node), p) && c.Exempt.Excuses(exempt.Scope{Node: node, Partition: name}, exempt.LateReplica)
-	})
+	return c.excusesDamage(name, p.Replicas) || slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool { return IsLate(c.Cluster, node, p) })
+}
+
+// IsLate reports whether a replica waits for an operator because it missed an election, and has records that the leader lacks.
+func IsLate(c *cluster.Cluster, node metadata.NodeID, p *metadata.Partition) bool {
+	scope := exempt.Scope{Node: node, Partition: cluster.PartitionName(c.Check.Newest(), p)}
+	return hasDiverged(c.Machine(node), p) && c.Exempt.Excuses(scope, exempt.LateReplica)
 }
 
 func hasDiverged(m *cluster.Machine, p *metadata.Partition) bool {

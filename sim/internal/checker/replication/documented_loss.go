@@ -1,0 +1,38 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// AllowDocumentedLoss is for a run that damages a disk whatever the state of the other nodes. It permits the losses that
+// docs/applications/guarantees.md lists for that case, and grants exempt.LastCopyLost for each.
+func (c *clusterModel) AllowDocumentedLoss() { c.documentedLossAllowed = true }
+
+// permitsLoss reports whether a seemingly clean election loses committed records, and may. One of the replicas must have
+// been altered. Either the settings trust a single replica, or the recovery wait has expired and no running replica has
+// more of the committed records than the leader.
+func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Partition) bool {
+	isAltered := func(node metadata.NodeID) bool { return c.nodes[node-1].altered }
+	if !c.documentedLossAllowed || p.Leader == metadata.NoNode || !slices.ContainsFunc(p.Replicas, isAltered) {
+		return false
+	}
+	id, image := storage.LogID{Topic: p.Topic, Partition: p.Index}, c.meta.Newest()
+	era := c.partitionModel(id).newestEra()
+	has := func(node metadata.NodeID, e batchEntry) bool {
+		return c.nodes[node-1].replica(id).hasCommitted(era, e.id.next)
+	}
+	firstLost := slices.IndexFunc(era.committed, func(e batchEntry) bool { return !has(p.Leader, e) })
+	if firstLost < 0 {
+		return false
+	}
+	isHeld := slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
+		b, ok := image.Broker(node)
+		return ok && b.Active() && !c.nodes[node-1].recovering && has(node, era.committed[firstLost])
+	})
+	trustsOneReplica := c.uncleanAllowed[name] || len(old.ELR) == 1 && image.EffectiveMinISR(p) == 1
+	return trustsOneReplica || p.UnverifiedEpoch > old.UnverifiedEpoch && !isHeld
+}

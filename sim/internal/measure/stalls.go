@@ -1,0 +1,172 @@
+package measure
+
+// This file decides whether the clients that are still stopped at the end of a scenario's load should have resumed. A node
+// is healthy then unless an event without an end lists it under nodes.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// ResumeWithin is the time after the last event in which clients resume at the default timeouts: two recovery waits,
+// replica.lag.time.max.ms and a failover.
+const ResumeWithin = 125 * time.Second
+
+// reportWithin is the time in which health and the metrics show a stopped partition. The ISR may take 30 s to shrink.
+const reportWithin = 45 * time.Second
+
+// Stall is a partition or an application that was stopped when the load ended. The JSON names are a stable interface.
+type Stall struct {
+	Subject string `json:"subject"`
+	// Reason says why it need not resume. It is empty if it should have.
+	Reason StallReason `json:"reason,omitempty"`
+	// HiddenFrom names the monitoring that fails to show a stopped partition, if any.
+	HiddenFrom string `json:"hidden_from,omitempty"`
+}
+
+// Explain returns the reason, or says that there is none.
+func (s Stall) Explain() string {
+	return cmp.Or(string(s.Reason), "enough voters and replicas are healthy, so it should have resumed")
+}
+
+// StallReason is a documented reason for which a client stays stopped.
+type StallReason string
+
+const (
+	noMajority   StallReason = "no majority of the voters is healthy"
+	fewReplicas  StallReason = "too few of its replicas, or of the eligible ones, are healthy"
+	lostRecords  StallReason = "a lost disk had committed records that no running replica has"
+	lateReplica  StallReason = "a replica returned after pawl.recovery.wait.ms with other records"
+	keepsAcksOne StallReason = "a handover would discard records that were acknowledged with acks=1"
+	noEvidence   StallReason = "a handover has not helped, and no other partition shows that one would now"
+	reelected    StallReason = "a handover elects the same leader, because another eligible replica has restarted"
+	endedEarly   StallReason = "the load ended before it had to resume"
+)
+
+func (r *run) findStalls() (stalls []Stall) {
+	for _, s := range r.producer.senders {
+		waited := r.Kernel.Now().Sub(max(s.ackedAt, r.LoadStart))
+		if len(s.inFlight) == 0 || waited < quietPeriod {
+			continue
+		}
+		p := s.partition.Partition
+		stall := Stall{Subject: p.String(), Reason: r.stallReason(p)}
+		if min(waited, r.sinceLastChange()) >= reportWithin {
+			stall.HiddenFrom = r.hiddenFrom(p)
+		}
+		stalls = append(stalls, stall)
+	}
+	for _, a := range r.applications {
+		if a.stopped() {
+			subject := fmt.Sprintf("the %s of %s", a.result.Kind, a.partition)
+			stalls = append(stalls, Stall{Subject: subject, Reason: cmp.Or(r.stallReason(a.partition), r.stallReason(a.statePartition()))})
+		}
+	}
+	return stalls
+}
+
+func (r *run) sinceLastChange() time.Duration {
+	return r.Kernel.Now().Sub(r.LoadStart) - r.events.lastChange()
+}
+
+func (r *run) isHealthy(node metadata.NodeID) bool {
+	return !r.hasLasting(node, func(scenariofile.Action) bool { return true })
+}
+
+// hasLasting reports whether a matching event affects a node until the end.
+func (r *run) hasLasting(node metadata.NodeID, matches func(scenariofile.Action) bool) bool {
+	return slices.ContainsFunc(r.Scenario.Events, func(e scenariofile.Event) bool {
+		return e.For == 0 && !endsByItself(e) && matches(e.Action) && slices.Contains(e.Nodes, r.Machine(node).Index)
+	})
+}
+
+// hasMajority does not count a voter whose empty disk the quorum has yet to admit.
+func (r *run) hasMajority() bool {
+	stopsVoting := func(a scenariofile.Action) bool { return a != scenariofile.UnmountJournal }
+	voting := 0
+	for _, m := range r.Machines[:r.Scenario.Voters] {
+		wasEmptied := r.Exempt.Holds(exempt.Node(m.NodeID()), exempt.ReplacedDisk)
+		if !r.hasLasting(m.NodeID(), stopsVoting) && (!wasEmptied || m.Serving() && m.IsSoleVoterWithID()) {
+			voting++
+		}
+	}
+	return 2*voting > r.Scenario.Voters
+}
+
+func (r *run) stallReason(name history.Partition) StallReason {
+	image := r.Check.Newest()
+	p, _ := cluster.FindPartition(image, name)
+	canRejoin := func(node metadata.NodeID) bool { return r.isHealthy(node) && !resumption.IsLate(r.Cluster, node, p) }
+	leaderIsCutOff := p.Leader != metadata.NoNode && r.hasLasting(p.Leader, scenariofile.Action.OnLinks)
+	hasHandedOver := leaderIsCutOff && r.Reached["partition: handover not repeated"] > 0
+	switch {
+	case !r.hasMajority():
+		return noMajority
+	case !resumption.HasEnoughReplicas(image, p, r.isHealthy):
+		return fewReplicas
+	case needsRecovery(r.Cluster, name):
+		return lostRecords
+	case !resumption.HasEnoughReplicas(image, p, canRejoin):
+		return lateReplica
+	case leaderIsCutOff && r.holdsAcksOne(r.Machine(p.Leader)):
+		return keepsAcksOne
+	case hasHandedOver && !r.isBypassed(p.Leader):
+		return noEvidence
+	case hasHandedOver && len(p.Restarted) > 0:
+		return reelected
+	case r.sinceLastChange() < ResumeWithin:
+		return endedEarly
+	}
+	return ""
+}
+
+// isBypassed reports whether other brokers replicate one of a node's partitions without it.
+func (r *run) isBypassed(node metadata.NodeID) bool {
+	return slices.ContainsFunc(slices.Collect(r.Check.Newest().PartitionsOf(node)), func(p *metadata.Partition) bool {
+		return len(p.ISR) > 1 && !slices.Contains(p.ISR, node)
+	})
+}
+
+// holdsAcksOne reports whether a node leads a partition with uncommitted records that need no commit to be acknowledged.
+func (r *run) holdsAcksOne(m *cluster.Machine) bool {
+	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
+		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
+		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
+		return p.Acks != -1 && status.Leads && status.HighWatermark < status.LogEnd
+	})
+}
+
+// hiddenFrom requires that every healthy node reports a problem that affects clients, and that one of Kafka's usual
+// alerts would fire: on ActiveControllerCount, OfflinePartitionsCount or UnderMinIsrPartitionCount, or a full disk.
+func (r *run) hiddenFrom(name history.Partition) string {
+	affectsClients := func(p health.Problem) bool { return p.AffectsClients }
+	for _, m := range r.Machines {
+		if r.isHealthy(m.NodeID()) && m.Serving() && m.Monitor != nil && !slices.ContainsFunc(m.Monitor.Status.Problems, affectsClients) {
+			return "health"
+		}
+	}
+	controller := r.Controller()
+	if controller == nil || !r.hasMajority() {
+		return ""
+	}
+	image := controller.Node.Image()
+	p, _ := cluster.FindPartition(image, name)
+	if p.Leader == metadata.NoNode || len(p.ISR) < image.EffectiveMinISR(p) {
+		return ""
+	}
+	if leader := r.Machine(p.Leader).Node; leader != nil && leader.Table().Disk().Full {
+		return ""
+	}
+	return "the metrics"
+}
