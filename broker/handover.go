@@ -5,7 +5,6 @@ package broker
 // links and no new leader would help, so each broker that sees those elections abandons its handover.
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -23,7 +22,6 @@ type handover struct {
 	term       quorum.Term // the latest, which this node has known since termSince
 	termSince  clock.Instant
 	stableTerm quorum.Term // the latest that has lasted for stableTermAfter
-	abandoned  bool        // until the followers can fetch again
 }
 
 // reviewHandover reports whether the broker should try to get fenced.
@@ -34,14 +32,8 @@ func (n *Node) reviewHandover(now clock.Instant) bool {
 	} else if now.Sub(h.termSince) >= stableTermAfter {
 		h.stableTerm = term
 	}
-	if !n.partitionTable.Unreachable() {
-		h.abandoned = false
-		return false
+	if n.partitionTable.Unreachable() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
+		n.partitionTable.AbandonHandover()
 	}
-	if !h.abandoned && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
-		h.abandoned = true
-		n.log(slog.LevelWarn, "followers cannot fetch from this broker, which keeps its leaderships; repair the network",
-			slog.String("reason", "the controller keeps changing, as when all voters hand over"))
-	}
-	return !h.abandoned
+	return n.partitionTable.Unreachable()
 }

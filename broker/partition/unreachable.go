@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
@@ -17,6 +18,15 @@ import (
 // from them. The broker should then give up its leaderships.
 func (t *Table) Unreachable() bool { return t.reachability.unreachable }
 
+// AbandonHandover ends a handover that no other broker can complete. It counts as one that has not helped.
+func (t *Table) AbandonHandover() {
+	r := &t.reachability
+	r.unreachable = false
+	for id, s := range r.stalls { //pawl:unordered the entries are independent
+		r.stalls[id] = stall{record.NoEpoch, s.highWatermark}
+	}
+}
+
 // reachability decides whether a broker that its followers cannot reach hands over its leaderships. A handover discards
 // the uncommitted records of all its partitions, including those that were acknowledged with acks=1.
 type reachability struct {
@@ -24,6 +34,9 @@ type reachability struct {
 	unreachable bool
 	warned      bool                    // the log says why the broker does not hand over in the current fault
 	stalls      map[storage.LogID]stall // the partitions for which it has handed over, until they commit
+	// retryFrom is when an ISR without this broker begins to show that the others can replicate, so that a handover may be
+	// repeated. Such an ISR must be newer than the last handover, or have outlasted the first by MaxLag.
+	retryFrom clock.Instant
 }
 
 // stall is where a partition stood when its leader handed over.
@@ -32,22 +45,43 @@ type stall struct {
 	highWatermark record.Offset
 }
 
+// onAssign must be called before the replica applies its next state.
+func (r *reachability) onAssign(p *local.Partition, next *metadata.Partition) {
+	if !r.unreachable && r.isBypassedIn(next) && next.LeaderEpoch == p.Replica.Epoch() {
+		r.retryFrom = 0
+	}
+}
+
+func (r *reachability) isBypassedIn(state *metadata.Partition) bool {
+	return len(state.ISR) > 1 && !slices.Contains(state.ISR, r.Node.Self)
+}
+
+func (r *reachability) mayRetry(now clock.Instant) bool {
+	return now >= r.retryFrom && slices.ContainsFunc(slices.Collect(r.Image.PartitionsOf(r.Node.Self)), r.isBypassedIn)
+}
+
 func (r *reachability) review(now clock.Instant, out *Out) {
 	var stalled []*local.Partition
 	if r.unreachable || r.MetadataRecent(now) {
 		stalled = r.stalledPartitions(now)
 	}
+	continues, repeats := r.unreachable, slices.ContainsFunc(stalled, r.stalledBefore)
 	r.unreachable = false
 	switch {
 	case len(stalled) == 0:
 		r.warned = false
-	case slices.ContainsFunc(stalled, r.stalledBefore):
+	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
 		r.warn("nothing has committed since its last handover", out)
 	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.hasOldUncommitted(p, now) }):
-		r.warn("a handover would discard records that are older than replica.lag.time.max.ms", out)
+		r.warn("a handover would discard acknowledged records that are older than replica.lag.time.max.ms", out)
 	default:
 		r.unreachable = true
+		if repeats {
+			r.retryFrom = clock.Never
+		} else if !continues {
+			r.retryFrom = now.Add(r.Node.MaxLag)
+		}
 		maps.DeleteFunc(r.stalls, func(id storage.LogID, s stall) bool {
 			p := r.Partition(id)
 			return p == nil || p.Replica.HighWatermark() > s.highWatermark
@@ -87,9 +121,9 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
 }
 
-// hasOldUncommitted reports whether p's next leader would lack records that this broker has held for longer than MaxLag.
+// hasOldUncommitted reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag.
 func (r *reachability) hasOldUncommitted(p *local.Partition, now clock.Instant) (found bool) {
-	if !p.Replica.UnderMinISR() || p.Replica.HighWatermark() == p.Replica.OnDisk() {
+	if !p.Replica.UnderMinISR() || !p.Replica.HasUncommittedAcks() {
 		return false
 	}
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {

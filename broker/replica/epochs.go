@@ -163,6 +163,7 @@ func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *
 	r.epochs = epochs
 	r.highWatermark = max(start, min(r.highWatermark, end))
 	r.epochStartOffset = min(r.epochStartOffset, end)
+	r.acksOneEnd = min(r.acksOneEnd, end)
 	r.advanceHighWatermark(out)
 	r.checkInvariants()
 }

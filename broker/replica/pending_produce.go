@@ -42,6 +42,7 @@ func (r *Replica) addPending(base, next record.Offset, acksAll bool, ticket Tick
 	r.pending[i] = pendingProduce{ticket: ticket, base: base, recordCount: int32(next - base), acksOne: !acksAll}
 	if !acksAll {
 		r.pendingAcksOne++
+		r.acksOneEnd = max(r.acksOneEnd, next)
 	}
 }
 

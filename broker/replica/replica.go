@@ -119,6 +119,8 @@ type Replica struct {
 	pending []pendingProduce
 	// pendingAcksOne counts the entries of pending that have acks=1.
 	pendingAcksOne int
+	// acksOneEnd bounds the records that this broker may have acknowledged without a commit, even before it started.
+	acksOneEnd record.Offset
 	// leaderState is nil unless the replica is a leader with followers.
 	leaderState *leaderState
 	// followerState is nil unless the replica is a follower.
@@ -132,7 +134,7 @@ func New(start, end, highWatermark record.Offset, epochs []EpochStart) *Replica 
 	return &Replica{
 		leaderEpoch: record.NoEpoch, partitionEpoch: -1, leader: metadata.NoNode,
 		logStart: start, logEnd: end, visible: end, synced: end, highWatermark: max(start, min(highWatermark, end)),
-		epochs: epochs,
+		epochs: epochs, acksOneEnd: end,
 	}
 }
 
