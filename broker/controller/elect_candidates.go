@@ -31,7 +31,8 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 		isWinner := func(n metadata.NodeID) bool {
 			return slices.ContainsFunc(e.Best, func(c candidate.Candidate) bool { return c.Node == n })
 		}
-		if to.Quorum.Active() { // see electUnderQuorum
+		to.ELR = append(slices.Clone(to.ELR), e.Best[0].Node) // an unverified election may choose an ineligible replica
+		if to.Quorum.Active() {                               // see electUnderQuorum
 			to.ISR = slices.DeleteFunc(slices.Clone(to.Replicas), func(n metadata.NodeID) bool { return !isWinner(n) })
 		} else {
 			to.Restarted = slices.DeleteFunc(slices.Clone(to.Restarted), isWinner)

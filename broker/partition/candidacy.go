@@ -9,7 +9,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -90,7 +89,7 @@ func (c *candidacies) report(at Moment, out *Out) {
 		}
 		cand.countedAt = at.Now
 		if p := cand.partition; p.OfflineErr == nil && p.Replica.InFlight() == 0 {
-			logs = append(logs, cand.describeLog())
+			logs = cand.appendLog(logs)
 		} else if p.OfflineErr == nil {
 			interval = busyReportInterval
 		}
@@ -115,16 +114,23 @@ func (c *candidacies) report(at Moment, out *Out) {
 	}
 }
 
-func (c candidacy) describeLog() candidate.Log {
+// appendLog describes the log. An ineligible replica first describes the prefixes that end with its earlier epochs above
+// the high watermark, which show the controller whether it extends another log.
+func (c candidacy) appendLog(logs []candidate.Log) []candidate.Log {
 	p, r := c.partition, &c.partition.Replica
-	last := replica.EpochStart{Epoch: record.NoEpoch}
-	if epochs := r.Epochs(); len(epochs) > 0 {
-		last = epochs[len(epochs)-1]
+	log := candidate.Log{
+		ID: p.LogID(), LeaderEpoch: r.Epoch(), LastEpoch: record.NoEpoch,
+		Start: r.LogStart(), HighWatermark: r.HighWatermark(), LeaderlessFor: c.waited,
 	}
-	return candidate.Log{
-		ID: p.LogID(), LeaderEpoch: r.Epoch(), LastEpoch: last.Epoch, LastEpochStart: last.Start,
-		Start: r.LogStart(), HighWatermark: r.HighWatermark(), End: r.LogEnd(), LeaderlessFor: c.waited,
+	for _, epoch := range r.Epochs() {
+		log.End = epoch.Start
+		if p.OutsideISRAndELR && log.End > log.HighWatermark {
+			logs = append(logs, log)
+		}
+		log.LastEpoch, log.LastEpochStart = epoch.Epoch, epoch.Start
 	}
+	log.End = r.LogEnd()
+	return append(logs, log)
 }
 
 // committedOldTail reports whether the high watermark has reached the end of a log whose last record is older

@@ -30,7 +30,7 @@ func noteDoubtfulTail(p *local.Partition, state *metadata.Partition, from record
 
 // setsTailAside reports whether a follower may give up a doubtful tail without an operator. It may where quorum commit
 // has an effect, since one late node then suffices for an unverified election. It also may if it ran during that election
-// without being eligible, since the absent replica then has every committed record. A former replica that a
+// without being eligible, since its log has then lost a comparison with the leader's. A former replica that a
 // reassignment brings back may not, because an operator does that in order to elect it.
 func (f *follower) setsTailAside(p *local.Partition, state *metadata.Partition) bool {
 	exceedsWriteQuorum := len(state.Replicas)-len(state.Adding) > max(2, f.Image.EffectiveMinISR(state))

@@ -18,7 +18,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// TagLogs is the tagged field of a heartbeat that holds the broker's Logs, as Encode writes them.
+// TagLogs is the tagged field of a heartbeat that holds the broker's Logs, as Encode writes them. Entries for
+// prefixes of a log, which end with its earlier leader epochs, may directly precede that of the whole log.
 const TagLogs = wire.FirstTag + 70
 
 // Log describes a replica's log while its partition has no leader, so that it cannot change.

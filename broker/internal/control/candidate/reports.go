@@ -77,17 +77,14 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 	r.evaluated = true
 	for i, log := range r.logs {
 		p, ok := image.Partition(log.ID.Topic, log.ID.Partition)
-		// Skip a partition that is deleted or has a leader. If the report repeats a log, use only its last
-		// entry.
+		// Skip a partition that is deleted or has a leader. The last entry of a log describes all of it.
 		if !ok || p.Leader != metadata.NoNode || r.index[log.ID] != i {
 			continue
 		}
 		candidates := rs.reported(image, p, Nodes(p))
-		waitExpired := wait >= 0 && !slices.ContainsFunc(candidates, func(c Candidate) bool { return c.LeaderlessFor < wait })
-		if verified := includeComplete(p, candidates); verified || len(candidates) > int(p.Quorum.MaxBehind) && waitExpired {
-			e := rankCandidates(p, candidates)
-			e.Unverified = !verified
-			e.Doubtful = !verified && wait != 0
+		if includeComplete(p, candidates) {
+			elections = append(elections, rankCandidates(p, candidates))
+		} else if e, ok := rs.unverifiedElection(image, p, candidates, wait); ok {
 			elections = append(elections, e)
 		}
 	}

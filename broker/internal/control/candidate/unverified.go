@@ -1,0 +1,62 @@
+package candidate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// unverifiedElection ends the wait for another eligible replica. The candidates may be old copies, so the logs of the
+// ineligible replicas are compared too, and one that provably extends the best candidate's wins. If such a log is more
+// advanced without that proof, either may lack committed records, and the wait goes on.
+func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration) (Election, bool) {
+	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
+	grace := rs.grace(image, p, ineligible)
+	isWaiting := func(c Candidate) bool { return wait < 0 || c.LeaderlessFor-grace < wait }
+	if len(candidates) <= int(p.Quorum.MaxBehind) || slices.ContainsFunc(candidates, isWaiting) {
+		return Election{}, false
+	}
+	e := rankCandidates(p, candidates)
+	e.Unverified, e.Doubtful = true, wait != 0
+	best := e.Best[0]
+	ahead := slices.DeleteFunc(rs.reported(image, p, ineligible), func(c Candidate) bool {
+		// It may have records that an election or a deletion has given up since.
+		isOutdated := c.LastEpoch < max(best.LastEpoch, p.UncleanEpoch) || c.Start < best.Start
+		return isOutdated || !best.isBehind(c.Log, p.UncleanEpoch)
+	})
+	if len(ahead) == 0 {
+		return e, true
+	}
+	winner := firstBest(p, ahead)
+	e.Best, e.Behind = []Candidate{winner}, append(e.Behind, e.Best...)
+	return e, rs.extends(winner, best.Log)
+}
+
+// grace returns how much longer an election waits for some replicas' reports. Nodes that start together do not register at
+// the same moment.
+func (rs *Reports) grace(image metadata.Image, p *metadata.Partition, nodes []metadata.NodeID) time.Duration {
+	active := slices.DeleteFunc(slices.Clone(nodes), func(n metadata.NodeID) bool {
+		b, ok := image.Broker(n)
+		return !ok || !b.Active()
+	})
+	switch reported := len(rs.reported(image, p, nodes)); {
+	case reported < len(active):
+		return UncleanWait
+	case reported < len(nodes):
+		return returnWait
+	}
+	return 0
+}
+
+// extends reports whether c has every committed record of another log: c has committed up to that log's end, or has its
+// last record.
+func (rs *Reports) extends(c Candidate, other Log) bool {
+	r := rs.byNode[c.Node]
+	for i := r.index[c.ID]; i >= 0 && r.logs[i].ID == c.ID; i-- {
+		if prefix := r.logs[i]; prefix.LastEpoch == other.LastEpoch && prefix.End >= other.End {
+			return true
+		}
+	}
+	return c.HighWatermark >= other.End
+}
