@@ -46,10 +46,14 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 }
 
 // awaitsLogComparison reports whether an eligible leader replica must not be elected before its log is
-// compared with another's. A topic that allows unclean elections does not wait for that.
+// compared with another's. A topic that allows unclean elections does not wait for that. The sole member of an ELR
+// waits only for its own report, since its log may be offline.
 func (d *draft) awaitsLogComparison(p *metadata.Partition, n metadata.NodeID) bool {
-	if len(p.ELR) < 2 || !slices.Contains(p.Restarted, n) {
+	if !slices.Contains(p.Restarted, n) {
 		return false
+	}
+	if len(p.ELR) == 1 {
+		return len(originalReplicas(p)) > 1 && d.unclean != nil && !d.unclean.HasReported(d.image, p, n)
 	}
 	t, _ := d.image.TopicByID(p.Topic)
 	return !d.topicConfig(t).UncleanLeaderAllowed

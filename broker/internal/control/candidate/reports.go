@@ -101,7 +101,7 @@ func includeComplete(p *metadata.Partition, candidates []Candidate) bool {
 			suspect++
 		}
 	}
-	if p.Quorum.Active() && len(candidates) == len(p.ELR) {
+	if len(candidates) == len(p.ELR) {
 		suspect = 0
 	}
 	return len(candidates)-suspect > int(p.Quorum.MaxBehind)
@@ -115,6 +115,11 @@ func (rs *Reports) currentReport(image metadata.Image, node metadata.NodeID) *re
 		}
 	}
 	return nil
+}
+
+// HasReported reports whether a replica of a leaderless partition can serve its log. An offline log is not reported.
+func (rs *Reports) HasReported(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
+	return len(rs.reported(image, p, []metadata.NodeID{node})) > 0
 }
 
 // reported returns those of the nodes whose brokers are active, and have

@@ -77,9 +77,10 @@ func (u *Unclean) Choose(
 	return mostAdvanced(p, up[0], reported)
 }
 
-// mostAdvanced returns the first of the best logs. Nothing is known against a first choice that has not reported.
+// mostAdvanced returns the first of the best logs. Nothing is known against a first choice that has not reported,
+// unless it has restarted: every release then reports a log that it can serve.
 func mostAdvanced(p *metadata.Partition, firstChoice metadata.NodeID, reported []Candidate) metadata.NodeID {
-	if len(reported) == 0 || reported[0].Node != firstChoice {
+	if len(reported) == 0 || reported[0].Node != firstChoice && !slices.Contains(p.Restarted, firstChoice) {
 		return firstChoice
 	}
 	// An earlier unclean election may have given up the records of a log that ends before it, whatever their offsets.

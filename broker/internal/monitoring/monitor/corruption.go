@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -42,7 +43,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 func corruptionAdvice(v *view, replica *telemetry.Partition) advice.Advice {
 	state, ok := v.Image.Partition(replica.TopicID, replica.Index)
 	onlyReplica := ok && len(state.Replicas) == 1
-	lastEligibleLeader := ok && replica.Leader && !state.CanSpare(v.Node)
+	lastEligibleLeader := ok && (replica.Leader || slices.Contains(state.ELR, v.Node)) && !state.CanSpare(v.Node)
 	t, _ := v.Image.TopicByID(replica.TopicID)
 	switch {
 	case onlyReplica && t.Mirror != nil && t.Mirror.State == metadata.MirrorActive && t.InTrash():

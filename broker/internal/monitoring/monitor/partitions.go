@@ -166,6 +166,9 @@ func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fau
 		}
 		next = advice.New("%s", restore).Or("otherwise node %d is elected after pawl.recovery.wait.ms, or at once by `pawl cluster elect %s %d --unclean`",
 			present[0], t.Name, p.Index)
+	case len(present) == 1 && fault.kind == health.Corruption:
+		cause = fmt.Sprintf("the log on node %d, the last replica with all committed records, is offline", present[0])
+		next = advice.New("follow the advice for that replica, or " + electAdvice)
 	case len(present) > 1:
 		cause = "the controller is comparing the logs of the restarted replicas"
 		next = advice.New("if this lasts, check their disks")
