@@ -32,6 +32,9 @@ func ParseConfig(text string) (c Config) {
 	return c
 }
 
+// kdcKeys are the settings of a realm. master_kdc is the former name of primary_kdc.
+var kdcKeys = []string{"kdc", "primary_kdc", "master_kdc"}
+
 var includeLine = regexp.MustCompile(`^include(dir)?\s+(.*\S)`)
 
 // parse adds the relations of one file. The file serves other programs too, so it skips the lines that it has no use for.
@@ -58,7 +61,7 @@ func (c *Config) parse(text string, include func(path string, isDir bool)) {
 			blocks = append(blocks, key)
 		case value == "" && key != qualifyKey:
 			lastKey = key
-		case len(blocks) == 0 && (section == "libdefaults" || section == "domain_realm"), len(blocks) == 1 && section == "realms" && key == "kdc":
+		case len(blocks) == 0 && (section == "libdefaults" || section == "domain_realm"), len(blocks) == 1 && section == "realms" && slices.Contains(kdcKeys, key):
 			c.relations = append(c.relations, relation{section, strings.Join(blocks, ""), key, value})
 		}
 	}
@@ -142,8 +145,10 @@ func (r *configReader) add(path string, isDir bool, parents []string) error {
 	case isDir:
 		entries, err := os.ReadDir(path)
 		for _, e := range entries {
-			if includedName.MatchString(e.Name()) && !e.IsDir() {
-				include(filepath.Join(path, e.Name()), false)
+			child := filepath.Join(path, e.Name())
+			info, err := os.Stat(child) // a link to /dev/null is the usual way to disable a file
+			if includedName.MatchString(e.Name()) && (err != nil || info.Mode().IsRegular()) {
+				include(child, false)
 			}
 		}
 		return err

@@ -38,7 +38,10 @@ type kdcClient struct {
 	account *account
 }
 
-var errNoKDC = errors.New("cannot reach a KDC")
+var (
+	errNoKDC          = errors.New("cannot reach a KDC")
+	errPrimaryRejects = errors.New("that KDC is the primary")
+)
 
 // rejectionCode returns the error code with which a KDC has responded, or zero.
 func rejectionCode(err error) int32 {
@@ -51,7 +54,32 @@ var requestOptions = &config.Config{LibDefaults: config.LibDefaults{
 	NoAddresses: true, TicketLifetime: 24 * time.Hour, KDCDefaultOptions: types.NewKrbFlags(), DefaultTGSEnctypeIDs: aesTypes,
 }}
 
+// logIn asks the primary KDC if another one rejects the login, since a replica may lack a new key or principal.
 func (c kdcClient) logIn(ctx context.Context, client Principal, keys []types.EncryptionKey) (credential, error) {
+	granting, err := c.requestGrantingTicket(ctx, client, keys)
+	primaries := c.config.primariesOf(client.Realm)
+	if err == nil || errors.Is(err, errNoKDC) || primaries == nil {
+		return granting, err
+	}
+	responder, _ := c.account.responders.Load(client.Realm)
+	if addr, _ := responder.(string); slices.Contains(primaries, addr) {
+		return granting, fmt.Errorf("%w; %w", err, errPrimaryRejects)
+	}
+	c.config = Config{}
+	for _, addr := range primaries {
+		c.config.relations = append(c.config.relations, relation{"realms", client.Realm, "kdc", addr})
+	}
+	granting, primaryErr := c.requestGrantingTicket(ctx, client, keys)
+	switch {
+	case primaryErr == nil:
+		return granting, nil
+	case errors.Is(primaryErr, errRejectedKey):
+		return granting, fmt.Errorf("%w; %w", primaryErr, errPrimaryRejects)
+	}
+	return granting, fmt.Errorf("%w; primary_kdc: %v", err, primaryErr)
+}
+
+func (c kdcClient) requestGrantingTicket(ctx context.Context, client Principal, keys []types.EncryptionKey) (credential, error) {
 	req, err := messages.NewASReqForTGT(client.Realm, requestOptions, client.name())
 	if err != nil {
 		return credential{}, err

@@ -3,6 +3,7 @@ package kerberos
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"reflect"
@@ -109,15 +110,18 @@ func TestHostNames(t *testing.T) {
 
 func TestLoginsInTenMinutes(t *testing.T) {
 	for _, c := range []struct {
-		lifetime time.Duration
-		err      error
-		want     int
-	}{{time.Hour, nil, 1}, {8 * time.Minute, nil, 3}, {0, errRejectedKey, 2}, {0, errNoKDC, 300}} {
+		keyAge, lifetime time.Duration
+		err              error
+		want             int
+	}{
+		{0, time.Hour, nil, 1}, {0, 8 * time.Minute, nil, 3}, {0, 0, errNoKDC, 300},
+		{time.Hour, 0, errRejectedKey, 2}, {0, 0, errRejectedKey, 4}, {0, 0, errors.Join(errRejectedKey, errPrimaryRejects), 2},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var a account
 			logins := 0
 			for range 300 {
-				_, err := a.grantingTicket(func() (credential, error) {
+				_, err := a.grantingTicket(c.keyAge, func() (credential, error) {
 					logins++
 					return credential{expires: time.Now().Add(c.lifetime)}, c.err
 				})
@@ -163,6 +167,20 @@ func TestRejectedKeyIsTriedOnceForAllClients(t *testing.T) {
 		}
 		if got := int(requests.Load()); got != i+1 {
 			t.Errorf("%d logins with %d keys", got, i+1)
+		}
+	}
+}
+
+func TestPrimaryKDCIsAskedOnce(t *testing.T) {
+	replica, _ := rejectingKDC(t, errorcode.KDC_ERR_PREAUTH_FAILED)
+	for _, key := range []string{"primary_kdc", "master_kdc"} {
+		primary, requests := rejectingKDC(t, errorcode.KDC_ERR_PREAUTH_FAILED)
+		for _, listed := range []string{replica, primary} {
+			_, _, err := newAcceptor(serviceKey).Keytab.open(t.Context(), configWith(listed+"\n"+key+" = "+primary))
+			wantError(t, err, "is the primary")
+			if got := requests.Swap(0); got != 1 {
+				t.Errorf("the %s got %d requests", key, got)
+			}
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
@@ -65,8 +66,9 @@ func checkEncryptionType(id int32) error {
 type Keytab struct {
 	Principal Principal
 
-	read func() ([]byte, error)
-	log  *slog.Logger
+	read      func() ([]byte, error)
+	log       *slog.Logger
+	writtenAt atomic.Int64 // the timestamp of the newest key, in seconds since 1970
 
 	mu        sync.Mutex
 	lastValid []types.EncryptionKey
@@ -114,6 +116,9 @@ func (k *Keytab) load() (keys []types.EncryptionKey, err error) {
 	}
 	for _, e := range file.Entries {
 		if e.Principal.String() == spelling && slices.Contains(aesTypes, e.Key.KeyType) {
+			if keys == nil {
+				k.writtenAt.Store(e.Timestamp.Unix())
+			}
 			keys = append(keys, e.Key)
 		}
 	}

@@ -94,14 +94,23 @@ func (c Config) realmsOf(host, home string) []string {
 	return slices.Compact([]string{home, cmp.Or(c.DefaultRealm(), home)})
 }
 
-func (c Config) kdcsOf(ctx context.Context, realm string) (addrs []string, err error) {
-	for _, addr := range c.values("realms", realm, "kdc") {
+// addresses returns the values of one of kdcKeys, each with a port.
+func (c Config) addresses(realm, key string) (addrs []string) {
+	for _, addr := range c.values("realms", realm, key) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), "88")
 		}
 		addrs = append(addrs, addr)
 	}
-	err = errors.New("dns_lookup_kdc is off")
+	return addrs
+}
+
+func (c Config) primariesOf(realm string) []string {
+	return append(c.addresses(realm, "primary_kdc"), c.addresses(realm, "master_kdc")...)
+}
+
+func (c Config) kdcsOf(ctx context.Context, realm string) (addrs []string, err error) {
+	addrs, err = c.addresses(realm, "kdc"), errors.New("dns_lookup_kdc is off")
 	if addrs == nil && !c.isOff("dns_lookup_kdc") {
 		var records []*net.SRV
 		_, records, err = net.DefaultResolver.LookupSRV(ctx, "kerberos", "tcp", realm+".")

@@ -41,6 +41,8 @@ func TestClient(t *testing.T) {
 		includeDir := func(name string) string {
 			dir := t.TempDir()
 			must(0, os.WriteFile(filepath.Join(dir, name), []byte(realms+"\n"), 0o600))
+			must(0, os.Symlink(os.DevNull, dir+"/disabled"))
+			must(0, os.Symlink(t.TempDir(), dir+"/directory"))
 			return "includedir " + dir
 		}
 		cycle := write(t)
@@ -95,6 +97,14 @@ func TestClient(t *testing.T) {
 		// The broker logs in, and retries until the command ends.
 		wantFailure(t, "outdated", pawl, "link", "create", "old", "--from", brokers, "--from-config", outdated, admin)
 		wantOutput(t, "Failed password attempts: 2\n", "kadmin.local", "-q", "getprinc app")
+	})
+	t.Run("a replica that lacks the key", func(t *testing.T) {
+		replica := newRealm(t)
+		replica.startKDC(t, "EXAMPLE.COM", "addprinc -randkey admin\n")
+		byName := strings.Replace(replica.kdc, "127.0.0.1", "localhost", 1) // kinit tells KDCs apart by their hosts
+		prependConfig(t, realmSection("EXAMPLE.COM", byName+"\nprimary_kdc = "+r.kdc))
+		run(t, "", kinit...)
+		run(t, "", pawl, "topic", "list", admin)
 	})
 	t.Run("a trusted realm without domain_realm", func(t *testing.T) {
 		const trust = "addprinc -pw shared krbtgt/EXAMPLE.COM@PARTNER.COM\n"
