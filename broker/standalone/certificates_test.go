@@ -1,21 +1,49 @@
 package standalone
 
 import (
+	"crypto/x509"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/security/securitytest"
 )
 
-func TestExpiredPeerCertificatePreventsARestart(t *testing.T) {
-	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	reasons := expiredPeerCertificates([]security.Certificate{
-		{Listener: "CLIENT", Subject: "CN=client", NotAfter: past},
-		{Listener: security.PeerLabel, Subject: "CN=node", NotAfter: past},
-		{Listener: security.PeerLabel, Subject: "CN=ca", NotAfter: future},
-	})
-	if len(reasons) != 1 || !strings.Contains(reasons[0], "CN=node") {
-		t.Errorf("got %q", reasons)
+func TestRestartIsUnsafeWithAKeyStoreThatPreventsAStart(t *testing.T) {
+	ca := securitytest.NewCA()
+	valid := ca.Issue("node")
+	mismatched := strings.Replace(string(valid.PEM()), string(valid.CertPEM()), string(ca.Issue("node").CertPEM()), 1)
+	expired := string(ca.Issue("node", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }).PEM())
+	for name, c := range map[string]struct {
+		peerListen, content string
+		starts              bool
+	}{
+		"renewed":             {"127.0.0.1:0", string(ca.Issue("node").PEM()), true},
+		"mismatched":          {"", mismatched, false},
+		"expired for clients": {"", expired, true},
+		"expired for peers":   {"127.0.0.1:0", expired, false},
+	} {
+		path := securitytest.File(t, valid.PEM())
+		cfg := secureConfig(t, props{
+			"ssl.keystore.location": path, "ssl.truststore.certificates": string(ca.CertPEM()), "listener.security.protocol.map": "SSL:SSL,CONTROLLER:SSL",
+		}, "SSL")
+		cfg.Cluster.Listen = c.peerListen
+		b := startSecure(t, cfg)
+		<-b.Ready()
+		if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if reasons := strings.Join(b.UnsafeToRestart(1), ""); strings.Contains(reasons, "could not start again") == c.starts {
+			t.Errorf("%s: the reasons are %q", name, reasons)
+		}
+		b.Shutdown()
+		b, err := Start(cfg, b.log)
+		if (err == nil) != c.starts {
+			t.Errorf("%s: the restart's error is %v", name, err)
+		}
+		if err == nil {
+			b.Shutdown()
+		}
 	}
 }

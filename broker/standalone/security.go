@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/internal/access/delegation"
@@ -39,6 +40,20 @@ func (c *Config) loadSecurity(store *scramStore, dynamic func() security.Propert
 		opts.Listeners = append(opts.Listeners, strings.ToUpper(l.Name))
 	}
 	return security.New(opts)
+}
+
+// startCheck loads the certificates, keytabs and other files of the security settings as the node's next start would.
+// The running node keeps their last usable content, which hides a mistake until then.
+type startCheck struct {
+	mu  sync.Mutex // decoding a key store is costly, so requests take turns
+	cfg Config
+}
+
+func (c *startCheck) run() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, err := c.cfg.loadSecurity(&scramStore{node: newObservedNode(c.cfg.Node.ID)}, nil, slog.New(slog.DiscardHandler))
+	return err
 }
 
 // HTTPTLS returns the TLS configuration of the HTTP server of a broker that has not started.

@@ -112,6 +112,7 @@ type Broker struct {
 	listeners       *[]tcp.Listener // for clients; a pointer keeps Broker comparable
 	limits          *connectionLimits
 	security        *security.Node
+	startCheck      *startCheck
 	peers           peers
 	node            *observedNode         // the state machine, and its latest status for other goroutines
 	monitor         *monitorHost          // stores the monitoring history and delivers alerts
@@ -170,6 +171,7 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		return err
 	}
 	b.node = newObservedNode(cfg.Node.ID)
+	b.startCheck = &startCheck{cfg: cfg}
 	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.metadataDir.DirectoryID}, b.listenerSettings, log); err != nil {
 		return err
 	}
@@ -184,6 +186,8 @@ func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
 		if err := b.startPeers(&cfg, log); err != nil {
 			return err
 		}
+	} else if len(cfg.Cluster.Controllers) == 1 {
+		log.Info("the only voter keeps its peer port closed; set --peer-listen to let other nodes join")
 	}
 
 	b.logStarting(&cfg, log)

@@ -13,7 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/recording"
-	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -142,19 +141,10 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	status, image, voters := b.node.snapshot()
 	reasons, unavoidable = restartEffects(b.node.self, status, image, voters, b.trailingNodes())
-	reasons = append(expiredPeerCertificates(b.Security().Certificates()), reasons...)
-	return append(reasons, disconnectedSuccessors(b.node.self, image, voters, b.ClusterHealth().Nodes)...), unavoidable
-}
-
-// expiredPeerCertificates names the certificates with which a node does not start.
-func expiredPeerCertificates(certificates []security.Certificate) (reasons []string) {
-	for _, c := range certificates {
-		if c.Listener == security.PeerLabel && time.Now().After(c.NotAfter) {
-			const format = "this node could not start again: %q in the %s for its peers has expired; replace it first"
-			reasons = append(reasons, fmt.Sprintf(format, c.Subject, c.Store))
-		}
+	if err := b.startCheck.run(); err != nil {
+		reasons = slices.Insert(reasons, 0, fmt.Sprintf("this node could not start again: %v; correct that first", err))
 	}
-	return reasons
+	return append(reasons, disconnectedSuccessors(b.node.self, image, voters, b.ClusterHealth().Nodes)...), unavoidable
 }
 
 // disconnectedSuccessors names the nodes that would take over a partition or the quorum from self, but cannot reach each
