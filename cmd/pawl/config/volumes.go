@@ -87,6 +87,10 @@ func (l *loader) checkVolumes(s *Serve) error {
 	if len(l.mounts) == 0 {
 		return nil
 	}
+	if dir := l.value("pawl.journal.dir"); dir != "" && !l.mounts[l.mounts.pointOf(dir)] {
+		l.warnings = append(l.warnings, fmt.Sprintf("pawl.journal.dir=%s is on no named volume, so the journal ends with this container, "+
+			"and the next one may not start; mount a volume there", dir))
+	}
 	volume := slices.IndexFunc(imageDataDirs, l.mounts.isOnDataVolume)
 	for _, dir := range append([]string{s.DataDir}, s.MoreDirs...) {
 		point := l.mounts.pointOf(dir)
@@ -96,8 +100,12 @@ func (l *loader) checkVolumes(s *Serve) error {
 		problem := fmt.Sprintf("the data directory %s is on no named volume, so its records end with this container", dir)
 		isOfContainer := point == "/" || point == filepath.Dir(imageDataDir)
 		if volume >= 0 && isOfContainer && !s.isFormatted() {
-			return fmt.Errorf("%w: %s; mount a volume there, or use the one at %s with PAWL_LOG_DIRS=%s",
-				ErrValue, problem, l.mounts.pointOf(imageDataDirs[volume]), imageDataDirs[volume])
+			variable := "PAWL_LOG_DIRS"
+			if dir == l.value("metadata.log.dir") {
+				variable = "PAWL_METADATA_LOG_DIR"
+			}
+			return fmt.Errorf("%w: %s; mount a volume there, or use the one at %s with %s=%s",
+				ErrValue, problem, l.mounts.pointOf(imageDataDirs[volume]), variable, imageDataDirs[volume])
 		}
 		l.warnings = append(l.warnings, problem+"; see docs/start/containers.md")
 	}

@@ -53,3 +53,19 @@ func FuzzParseMounts(f *testing.F) {
 		}
 	})
 }
+
+func TestJournalAndMetadataNeedVolumes(t *testing.T) {
+	l := loader{mounts: mountTable{"/": false, imageDataDir: true}, values: map[string]setting{
+		"log.dirs": {value: imageDataDir}, "metadata.log.dir": {value: "/pawl-metadata"}, "pawl.journal.dir": {value: "/pawl-journal"},
+	}}
+	if err := l.readDataDirs(new(Serve)); err == nil || !strings.HasSuffix(err.Error(), "PAWL_METADATA_LOG_DIR="+imageDataDir) {
+		t.Fatalf("got %v", err)
+	}
+	l.values["metadata.log.dir"], l.warnings = setting{value: imageDataDir}, nil
+	if err := l.readDataDirs(new(Serve)); err != nil {
+		t.Errorf("after following the advice: %v", err)
+	}
+	if len(l.warnings) != 1 || !strings.Contains(l.warnings[0], "pawl.journal.dir") {
+		t.Errorf("the warnings are %q", l.warnings)
+	}
+}
