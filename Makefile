@@ -20,6 +20,7 @@ FUZZTIME ?= 20s
 CHECKS   ?= 20000
 RUNS     ?= 1
 FRESH_SEEDS ?= 500
+SEQUENCES ?= 1-50
 COUNT    ?= 6
 TIME     ?= 30s
 SEED     ?= 1
@@ -165,12 +166,12 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS)" kafka-tests-sample test-kerberos monitoring test-outages test-containers-short \
 		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
-		test-sim test-seeds test-incidents test-harm
+		test-sim test-seeds test-incidents test-sequences test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
-		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-incidents vet-platforms apidiff test-mutants test-lab demo
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents vet-platforms apidiff test-mutants test-lab demo
 	@$(STEPS) compare-cpu
 
 .PHONY: test-changed coverage govulncheck
@@ -211,14 +212,24 @@ test-sim: ## the Go tests that run whole simulations
 test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
 
+DRAW_SEEDS = first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1))
+
 .PHONY: test-fresh-seeds
 test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
-	@first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1)); \
+	@$(DRAW_SEEDS); \
 	echo "fresh seeds of the simulator: $$seeds"; \
 	bin/pawlsim sweep --once --seeds $$seeds || { printf '\nTo repeat this: bin/pawlsim sweep --once --seeds %s\n' $$seeds >&2; exit 1; }
 
 test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
 	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
+
+.PHONY: test-sequences test-fresh-sequences
+test-sequences: bin/pawlsim ## clients must resume after generated sequences of faults (SEQUENCES=1-50)
+	@$(call again,bin/pawlsim incidents --sequences $(SEQUENCES))
+
+test-fresh-sequences: bin/pawlsim ## the same for seeds that it draws and prints, beside the latest release (FRESH_SEEDS=500)
+	.ci/with-release $(LATEST_RELEASE) '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/bin/pawlsim-$(LATEST_RELEASE) ./cmd/pawlsim'
+	@$(DRAW_SEEDS); set -x; bin/pawlsim incidents --sequences $$seeds --baseline bin/pawlsim-$(LATEST_RELEASE)
 
 tighten-incidents: bin/pawlsim ## write new and improved results to sim/incidents.txt, and to the manual's table
 	bin/pawlsim incidents --accepted sim/incidents.txt --tighten $(INCIDENTS)

@@ -121,10 +121,10 @@ func (r *run) stallReason(name history.Partition) StallReason {
 		return lateReplica
 	case leaderIsCutOff && r.holdsAcksOne(r.Machine(p.Leader)):
 		return keepsAcksOne
-	case hasHandedOver && !r.isBypassed(p.Leader):
-		return noEvidence
 	case hasHandedOver && len(p.Restarted) > 0:
 		return reelected
+	case hasHandedOver && !r.isBypassed(p.Leader):
+		return noEvidence
 	case r.sinceLastChange() < ResumeWithin:
 		return endedEarly
 	}

@@ -122,6 +122,9 @@ func TestGeneratedCleanElections(t *testing.T) {
 		running, needed := len(where(compared, isRunning)), int(p.Quorum.MaxBehind)+1
 		allMembers, oneMore := p.Quorum.Active() && len(compared) == len(p.ELR), len(compared) > needed && !p.Quorum.LostUnsynced
 		verified := running >= needed || oneMore || allMembers
+		if !verified && wait > 0 && len(p.ELR) < len(p.Replicas) {
+			return // see TestGeneratedUnverifiedElections
+		}
 		waited := wait >= 0 && len(where(compared, func(c Candidate) bool { return c.LeaderlessFor < wait })) == 0
 
 		elections := s.reports.ReadyElections(s.image, statetest.Pick(c, s.valid...).Node, wait)
@@ -151,8 +154,8 @@ func TestGeneratedUncleanElections(t *testing.T) {
 		} else if automatic && len(up) < len(s.p.Replicas) {
 			wait = returnWait
 		}
-		want := up[0] // a first choice without a report wins
-		if len(ranked) > 0 && ranked[0].Node == want {
+		want := up[0] // a first choice without a report wins, unless it has restarted
+		if len(ranked) > 0 && (ranked[0].Node == want || slices.Contains(s.p.Restarted, want)) {
 			if len(where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch })) > 0 {
 				ranked = where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch || c.LastEpoch == record.NoEpoch })
 			}

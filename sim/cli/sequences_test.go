@@ -1,0 +1,66 @@
+package cli_test
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/internal/longtest"
+)
+
+func TestSequencePrintsAsAScenario(t *testing.T) {
+	r := decodeOutput[incidentsResult](t, "incidents", "--sequences", "1")
+	file := writeScenario(t, requireOutput(t, 0, "# sequence/1\n", "incidents", "sequence/1", "--print"))
+	if run := decodeOutput[scenarioResult](t, "run", "--scenario", file); !reflect.DeepEqual(run.Scenario, r.Incidents[0].Scenario) {
+		t.Errorf("the printed scenario gives %+v, and the sequence %+v", run.Scenario, r.Incidents[0].Scenario)
+	}
+}
+
+func TestSequenceMistakesAreUsageErrors(t *testing.T) {
+	requireOutput(t, 2, "want a seed or a range", "incidents", "--sequences", "9-1")
+	requireOutput(t, 2, "at most 100000", "incidents", "--sequences", "1-100001")
+	requireOutput(t, 2, "do not apply to sequences", "incidents", "sequence/1", "--pairs")
+	requireOutput(t, 2, "cannot run incidents", "incidents", "sequence/1", "--baseline", t.TempDir())
+}
+
+func TestKnownLimitsGiveTheirReasons(t *testing.T) {
+	longtest.Skip(t)
+	for name, reason := range map[string]string{
+		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
+	} {
+		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
+		if !strings.HasPrefix(out, "seed 1: ok, but 1 of") {
+			t.Errorf("the verdict of %s omits the stopped partition: %s", name, out)
+		}
+	}
+}
+
+func TestPartialRepairResumesAHandover(t *testing.T) {
+	longtest.Skip(t)
+	for _, length := range []time.Duration{15 * time.Second, time.Minute} {
+		file := writeScenario(t, fmt.Sprintf(`{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], settings: {min.insync.replicas: 2},
+topics: {t: {replicas: [[1, 2, 3], [2, 3, 1], [3, 1, 2]]}}, load: {duration: %v, rate: 1, record-bytes: 1500, backoff: 250ms},
+events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, nodes: [1], peers: [2], for: %v}]}`, length+15*time.Second, length))
+		requireOutput(t, 0, "seed 1: ok\n", "run", "--scenario", file)
+	}
+}
+
+func TestOldCopyLosesToAnIneligibleReplica(t *testing.T) {
+	longtest.Skip(t)
+	// Without the first event, the copy ends in the same leader epoch as the intact log.
+	for _, first := range []string{"", "{at: 2s, action: stop, nodes: [4], for: 1s},"} {
+		file := writeScenario(t, `{zones: {a: [1, 2, 3, 4, 5, 6]}, voters: [1, 2, 3], controller-only: [1, 2, 3],
+topics: {t: {replicas: [[4, 5, 6]], min.insync.replicas: 2}}, load: {duration: 60s, rate: 1, backoff: 250ms}, events: [`+first+`
+{at: 6.1s, action: kill, nodes: [5], for: 3s}, {at: 6.9s, action: kill, nodes: [6]},
+{at: 6.9s, action: restore-disk, nodes: [4], from: 1.5s, for: 2s}]}`)
+		run := decodeOutput[scenarioResult](t, "run", "--scenario", file)
+		if p := run.Scenario.Partitions[0]; p.Lost > 0 || len(run.Scenario.Stalls) > 0 {
+			t.Errorf("want no loss and no stall, got %+v", run.Scenario)
+		}
+		if !strings.Contains(fmt.Sprint(run.Scenario.Partitions[0].Outages[0].Causes), "all replicas are down") {
+			t.Errorf("the outage omits its first cause: %+v", run.Scenario)
+		}
+	}
+}
