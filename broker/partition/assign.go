@@ -96,7 +96,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	// These calls compare the new state with the old one, so they precede the change.
 	t.counters.countAssignment(p, state, t.catalog.Node.Self)
 	t.candidacies.onAssign(p, state, at.Now)
-	t.reachability.onAssign(p, state)
+	t.reachability.onAssign(p, state, at.Now)
 
 	if state.LeaderEpoch >= p.Replica.Epoch() && state.Epoch >= p.Replica.PartitionEpoch() {
 		p.OutsideISRAndELR = !slices.Contains(state.ISR, t.catalog.Node.Self) && !slices.Contains(state.ELR, t.catalog.Node.Self) && state.Leader != t.catalog.Node.Self

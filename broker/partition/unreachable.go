@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -46,9 +47,10 @@ type stall struct {
 }
 
 // onAssign must be called before the replica applies its next state.
-func (r *reachability) onAssign(p *local.Partition, next *metadata.Partition) {
+func (r *reachability) onAssign(p *local.Partition, next *metadata.Partition, now clock.Instant) {
+	const settleTime = 2 * time.Second // a leader that is cut off too removes its followers one by one
 	if !r.unreachable && r.isBypassedIn(next) && next.LeaderEpoch == p.Replica.Epoch() {
-		r.retryFrom = 0
+		r.retryFrom = now.Add(settleTime)
 	}
 }
 
