@@ -294,6 +294,9 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 			up = append(up, n)
 		}
 	}
+	if mode != electionUnclean && len(up) == 1 && slices.Equal(to.ELR, up) && d.awaitsLogComparison(to, up[0]) {
+		up = nil // its report brings a clean election
+	}
 	leader := metadata.NoNode
 	// A leader that is still active has reported a lost log. After a wait, the election could choose it again.
 	if allowed && d.unclean != nil && !canLead(d.image, p, p.Leader) {

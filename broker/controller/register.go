@@ -302,15 +302,14 @@ func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) [
 }
 
 // hasLostLog reports whether the broker's log counts as lost. One that may return with its journal volume does not, if
-// the partition would otherwise wait for an operator's unclean election. The broker keeps that log offline.
+// the partition would otherwise need an unclean election. The broker keeps that log offline.
 func (s *sequence) hasLostLog(reg *registration, p *metadata.Partition) bool {
 	i := slices.IndexFunc(reg.damaged, func(d wire.DamagedLog) bool { return d.Topic == p.Topic && d.Index == p.Index })
 	if i < 0 {
 		return false
 	}
-	t, _ := s.image.TopicByID(p.Topic)
 	mayReturn := reg.damaged[i].Epoch < 0
-	return !mayReturn || p.CanSpare(reg.Node) || s.topicConfig(t).UncleanLeaderAllowed
+	return !mayReturn || p.CanSpare(reg.Node)
 }
 
 // ackedWithoutSync reports whether a power failure can lose acknowledged records of the
