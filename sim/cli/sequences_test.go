@@ -29,6 +29,7 @@ func TestKnownLimitsGiveTheirReasons(t *testing.T) {
 	longtest.Skip(t)
 	for name, reason := range map[string]string{
 		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
+		"full-leader": "no space for the metadata", "unheard-brokers": "takes it for dead",
 	} {
 		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
 		if !strings.HasPrefix(out, "seed 1: ok, but 1 of") {

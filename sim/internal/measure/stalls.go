@@ -44,14 +44,16 @@ func (s Stall) Explain() string {
 type StallReason string
 
 const (
-	noMajority   StallReason = "no majority of the voters is healthy"
-	fewReplicas  StallReason = "too few of its replicas, or of the eligible ones, are healthy"
-	lostRecords  StallReason = "a lost disk had committed records that no running replica has"
-	lateReplica  StallReason = "a replica returned after pawl.recovery.wait.ms with other records"
-	keepsAcksOne StallReason = "a handover would discard records that were acknowledged with acks=1"
-	noEvidence   StallReason = "a handover has not helped, and no other partition shows that one would now"
-	reelected    StallReason = "a handover elects the same leader, because another eligible replica has restarted"
-	endedEarly   StallReason = "the load ended before it had to resume"
+	noMajority    StallReason = "no majority of the voters is healthy"
+	fewReplicas   StallReason = "too few of its replicas, or of the eligible ones, are healthy"
+	lostRecords   StallReason = "a lost disk had its last eligible replica, or records that no running replica has"
+	lateReplica   StallReason = "a replica returned after pawl.recovery.wait.ms with other records"
+	keepsAcksOne  StallReason = "a handover would discard records that were acknowledged with acks=1"
+	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
+	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
+	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
+	fullLeader    StallReason = "under quorum commit, its leader has no space for the metadata of a handover"
+	endedEarly    StallReason = "the load ended before it had to resume"
 )
 
 func (r *run) findStalls() (stalls []Stall) {
@@ -108,8 +110,6 @@ func (r *run) stallReason(name history.Partition) StallReason {
 	image := r.Check.Newest()
 	p, _ := cluster.FindPartition(image, name)
 	canRejoin := func(node metadata.NodeID) bool { return r.isHealthy(node) && !resumption.IsLate(r.Cluster, node, p) }
-	leaderIsCutOff := p.Leader != metadata.NoNode && r.hasLasting(p.Leader, scenariofile.Action.OnLinks)
-	hasHandedOver := leaderIsCutOff && r.Reached["partition: handover not repeated"] > 0
 	switch {
 	case !r.hasMajority():
 		return noMajority
@@ -119,14 +119,33 @@ func (r *run) stallReason(name history.Partition) StallReason {
 		return lostRecords
 	case !resumption.HasEnoughReplicas(image, p, canRejoin):
 		return lateReplica
-	case leaderIsCutOff && r.holdsAcksOne(r.Machine(p.Leader)):
+	case r.sinceLastChange() < ResumeWithin:
+		return cmp.Or(r.knownLimit(p), endedEarly)
+	}
+	return r.knownLimit(p)
+}
+
+// knownLimit recognizes the cases of docs/simulation/sequences.md in which enough healthy nodes do not resume.
+func (r *run) knownLimit(p *metadata.Partition) StallReason {
+	isCutOff := func(node metadata.NodeID) bool {
+		return node != metadata.NoNode && r.hasLasting(node, scenariofile.Action.OnLinks)
+	}
+	isUnheard := func(node metadata.NodeID) bool {
+		return r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
+	}
+	isFill := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk }
+	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
+	switch {
+	case isCutOff(r.ControllerID()) && slices.ContainsFunc(p.Replicas, isUnheard):
+		return unheardBroker
+	case p.Quorum.HandingOver() && r.hasLasting(p.Quorum.Leader, isFill):
+		return fullLeader
+	case isCutOff(p.Leader) && r.holdsAcksOne(r.Machine(p.Leader)):
 		return keepsAcksOne
 	case hasHandedOver && len(p.Restarted) > 0:
 		return reelected
 	case hasHandedOver && !r.isBypassed(p.Leader):
 		return noEvidence
-	case r.sinceLastChange() < ResumeWithin:
-		return endedEarly
 	}
 	return ""
 }

@@ -247,6 +247,9 @@ func Pair(seed uint64, run, runBaseline func(seed uint64) Result) Result {
 		for i := range columns {
 			a.figures[i], a.tolerances[i] = max(a.figures[i], baseline[i]), columnTolerance
 		}
+		if baseline[stuck] > first.Figures[stuck] { // the failover that resumes a partition may cost acks=1 records
+			a.figures[lost] = endless
+		}
 		if a.exceededBy(*first.Figures) == nil {
 			break
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -35,4 +36,17 @@ func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Par
 	})
 	trustsOneReplica := c.uncleanAllowed[name] || len(old.ELR) == 1 && image.EffectiveMinISR(p) == 1
 	return trustsOneReplica || p.UnverifiedEpoch > old.UnverifiedEpoch && !isHeld
+}
+
+// noteLostELR permits a partition with min.insync.replicas=1 to stay offline if its last eligible replica has lost its disk.
+func (c *commitChecker) noteLostELR(image metadata.Image, old, p *metadata.Partition) {
+	if !c.documentedLossAllowed || old == nil || len(p.ISR)+len(p.ELR) > 0 || image.EffectiveMinISR(p) > 1 {
+		return
+	}
+	topic, _ := image.TopicByID(p.Topic)
+	name := history.Partition{Topic: topic.Name, Index: p.Index}
+	isDamaged := func(node metadata.NodeID) bool { return c.Exempt.Excuses(exempt.Node(node), exempt.Damage()...) }
+	if !c.uncleanAllowed[name] && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR), isDamaged) {
+		c.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(name))
+	}
 }

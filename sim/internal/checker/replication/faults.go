@@ -196,5 +196,5 @@ func (c *faultTracker) noIntactCandidate(replica *replicaState) bool {
 		}
 		others++
 	}
-	return others > 0 || c.documentedLossAllowed && c.meta.Newest().EffectiveMinISR(part) == 1
+	return others > 0
 }

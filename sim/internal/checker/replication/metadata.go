@@ -55,6 +55,7 @@ func (c *Checker) Applied(delta metadata.Delta) {
 			c.changedPartitions = append(c.changedPartitions, id)
 		}
 		c.checkElection(id, old, p)
+		c.noteLostELR(delta.Image, old, p)
 	}
 }
 
