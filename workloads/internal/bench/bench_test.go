@@ -159,6 +159,7 @@ func TestSelection(t *testing.T) {
 	for _, arg := range []string{
 		"--rows=nothing", "--rows=[", "--rows=java-produce", "--rows=-bulk", "--modes=fast", "--systems=kafka", "--systems=other",
 		"--preset=long", "--rounds=0", "--data-mib=1", "--baseline=/nonexistent", "--saturation=-1", "--rate-duration=0", "--settle=-1s",
+		"--dir=/var/tmp/a,b",
 	} {
 		if _, err := parse(self, arg); err == nil {
 			t.Errorf("%s was accepted", arg)

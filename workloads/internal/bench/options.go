@@ -159,6 +159,9 @@ func (o *options) resolve(f *pflag.FlagSet) error {
 	if o.dataMiB < 8 || o.retentionMiB < 0 || o.saturation < 0 || o.settle < 0 {
 		return errors.New("--data-mib must be at least 8, and --retention-mib, --saturation and --settle must not be negative")
 	}
+	if strings.Contains(o.dir, ",") {
+		return fmt.Errorf("--dir %s has a comma, at which the brokers would split log.dirs", o.dir)
+	}
 	if o.retentionMiB == 0 {
 		// With less, an unsynced broker could delete data that never reached the disk.
 		pages, err := procstat.Field("/proc/vmstat", "nr_dirty_threshold")

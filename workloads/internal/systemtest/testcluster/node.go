@@ -129,6 +129,9 @@ func (n *Node) process() *process.Process {
 
 func (n *Node) launch() {
 	n.t.Helper()
+	if strings.Contains(n.Dir, ",") {
+		n.t.Fatalf("%s would be two data directories: remove the comma from the test's name", n.Dir)
+	}
 	args := []string{n.Binary, "serve", "--node-id", fmt.Sprint(n.ID), "--data-dir", n.DataDirs(), "--http=" + n.HTTP}
 	if !slices.ContainsFunc(n.Settings, func(s string) bool { return strings.HasPrefix(s, "listeners=") }) {
 		args = append(args, "--listen", n.Addr)
