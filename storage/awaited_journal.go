@@ -60,6 +60,7 @@ type awaitedJournal struct {
 	former   *journaldir.Mount
 	kept     []string        // the files in awaitedDir
 	salvaged map[string]bool // the ids of the logs that the salvage has found
+	report   string          // of the salvage: its cause, which names the journal
 	current  *replay
 }
 
@@ -81,7 +82,11 @@ func findAwaitedJournal(fsys vfs.FS) (*awaitedJournal, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	return &awaitedJournal{fsys, mount.Over(formerDirectory{fsys}), kept, stringSet(strings.Fields(string(ids))), current}, nil
+	report, err := readAll(tolerantFS{fsys}, path.Join(awaitedDir, reportName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return &awaitedJournal{fsys, mount.Over(formerDirectory{fsys}), kept, stringSet(strings.Fields(string(ids))), string(report), current}, nil
 }
 
 // settleAwaitedJournal restores the logs if their journal has returned. It returns Recovered.SalvageDir, which is
@@ -130,7 +135,11 @@ func (a *awaitedJournal) isAwaitedBy(id LogID) bool {
 	if _, isDeleted := a.current.set.deletedGenerations[id]; l == nil && !isDeleted && !a.salvaged[id.String()] {
 		l = a.current.logs[MissingLogs()]
 	}
-	return l != nil && l.salvageMark() != nil && l.salvageMark().AwaitsJournal
+	if l == nil || l.salvageMark() == nil {
+		return false
+	}
+	// Release 0.7.0 erases the flag, but keeps the cause, which no other salvage has.
+	return l.salvageMark().AwaitsJournal || strings.HasSuffix(l.salvageMark().reason+"\n", causePrefix+a.report)
 }
 
 // hasReturned reports whether the journal is on a volume, and complete. It applies no record, since that needs the

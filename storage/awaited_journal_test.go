@@ -1,6 +1,8 @@
 package storage_test
 
 import (
+	"bytes"
+	"encoding/binary"
 	"maps"
 	"reflect"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/statetest"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -103,6 +106,47 @@ func TestReplacedJournalVolumeIsUsedAfterACleanShutdown(t *testing.T) {
 	s.requireRestored(s.startNode())
 	if !s.hasJournalFiles("/a") {
 		t.Error("the new volume stays unused")
+	}
+}
+
+// Release 0.7.0 encodes the marks again, without the flag.
+func TestJournalIsAwaitedAfterARollback(t *testing.T) {
+	for name, replace := range wrongVolumes {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, 1, "/a")
+			right := replace(s)
+			s.startNode()
+			s.replaceVolume(right)
+			payload, err := checkpoint.Read(s.disks[dataPath], "checkpoint")
+			must(t, err)
+			for _, mark := range bytes.Split(payload, []byte("salvaged"))[1:] {
+				flags := binary.BigEndian.Uint64(mark)
+				if flags&8 == 0 {
+					t.Fatalf("a mark has the flags %#x", flags)
+				}
+				binary.BigEndian.PutUint64(mark, flags&^8)
+			}
+			must(t, checkpoint.Write(s.disks[dataPath], "checkpoint", payload))
+			s.requireRestored(s.startNode())
+		})
+	}
+}
+
+func TestAwaitedJournalLeavesTheMarksOfALaterSalvage(t *testing.T) {
+	for _, lost := range []string{"checkpoint", "checkpoint salvaged/awaited/report.txt"} {
+		s := newSite(t, 1, "/a")
+		right := s.replaceVolume(nil)
+		s.startNode()
+		s.appendSome()
+		s.replaceVolume(right)
+		for name := range strings.FieldsSeq(lost) {
+			must(t, s.disks[dataPath].Remove(name))
+		}
+		for _, l := range s.startNode().Logs[1:] { // without the placeholder
+			if l.View.End() != s.ends[l.ID] {
+				t.Errorf("without %s, log %s ends at %d, want %d", lost, l.ID, l.View.End(), s.ends[l.ID])
+			}
+		}
 	}
 }
 

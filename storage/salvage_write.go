@@ -18,6 +18,8 @@ import (
 
 const (
 	reportName = "report.txt"
+	// causePrefix precedes the cause of a salvage in the reason of a mark. It is part of the format: see isAwaitedBy.
+	causePrefix = " after corruption in "
 	// tailInfix joins the name of a segment and the position from which a salvage has saved its tail.
 	tailInfix = ".from-"
 	// maxLostOffsets limits the size of a hole, and so the number of segments written for it. A larger hole
@@ -194,7 +196,7 @@ func (w *salvageWriter) causeSuffix() string {
 	if w.Cause == nil {
 		return ""
 	}
-	return " after corruption in " + w.Cause.Error()
+	return causePrefix + w.Cause.Error()
 }
 
 // newSegment returns a segment with an unused file name. It takes a compacted generation, because a
