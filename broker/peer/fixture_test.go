@@ -171,7 +171,7 @@ func answering(t testing.TB, self wire.PeerHello, on func(broker.Env, broker.Eve
 func answeringAt(t testing.TB, addr string, self wire.PeerHello, on func(broker.Env, broker.Event)) *answerer {
 	t.Helper()
 	a := &answerer{served: make(chan error, 1)}
-	logger := slog.New(slog.NewTextHandler(&a.log, nil))
+	logger := slog.New(slog.NewTextHandler(&a.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	var err error
 	if a.server, err = tcp.New(tcp.DefaultConfig(), logger); err != nil {
 		t.Fatal(err)

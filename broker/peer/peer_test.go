@@ -300,6 +300,19 @@ func TestStrangersRefuseEachOtherAndBothSaySo(t *testing.T) {
 	}
 }
 
+func TestPeerWithoutAClusterIDIsNoStranger(t *testing.T) {
+	there := answering(t, wire.PeerHello{Node: 2}, echo)
+	c := call(t, quick())
+	c.SetPeers([]wire.Peer{there.peer})
+	c.until("cannot connect to peer")
+	for there.log.count("connection closed")+there.log.count("rejected peer connection") == 0 {
+		continue
+	}
+	if n := c.log.count("inconsistent") + there.log.count("inconsistent"); n > 0 {
+		t.Errorf("%d lines report an inconsistent cluster id", n)
+	}
+}
+
 func TestWhatIsNoNodeIsRefused(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -42,8 +42,8 @@ func (c *Conn) acceptHello(now clock.Instant) {
 	case reply.Refused != "":
 		c.closeErr = fmt.Errorf("%w: %s", ErrHandshake, reply.Refused)
 		// A joining node sends a hello without an identity to learn this node's from the response. That is a
-		// normal close, not a failed handshake.
-		if hello.ClusterID == "" && hello.Node == wire.NoPeer {
+		// normal close, not a failed handshake. So is any hello to a new node that has yet to choose its cluster id.
+		if hello.ClusterID == "" && hello.Node == wire.NoPeer || reply.ClusterID == "" {
 			c.closeErr = ErrClosed
 		}
 	case hello.Node == InternalClient:
@@ -113,6 +113,8 @@ func checkHello(self, hello *wire.PeerHello) string {
 // checkHelloResponse verifies that a link has reached the intended peer.
 func checkHelloResponse(self *wire.PeerHello, to wire.Peer, r *wire.PeerHelloResponse) error {
 	switch {
+	case r.Refused != "" && r.ClusterID == "" && r.Node == to.ID:
+		return fmt.Errorf("node %d is still starting", r.Node)
 	case r.Refused != "":
 		return fmt.Errorf("%w: %s", ErrHandshake, r.Refused)
 	case r.ClusterID != self.ClusterID:
