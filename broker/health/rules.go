@@ -151,7 +151,7 @@ func DefaultRules() []Rule {
 		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered retention will delete records when pawl.trash.retention.ms has passed"},
 		// A notice, so that a rolling restart that changes a setting can wait for health after each node.
 		{Kind: DefaultsDiffer, Notice: true, ForMs: 15 * minute, Doc: "a setting that affects stored data or access differs between nodes"},
-		{Kind: SettingInactive, Notice: true, ForMs: 60 * minute, Doc: "a static setting has no effect until the feature level is raised"},
+		{Kind: SettingInactive, Notice: true, ForMs: 60 * minute, Doc: "a static setting has no effect yet"},
 		{Kind: DiskFilling, Notice: true, Threshold: 90, Unit: "windows", Doc: "a disk is predicted to fill up"},
 		{Kind: RetentionLoss, Notice: true, Threshold: 120, Unit: "windows", Doc: "a group is predicted to lose unread records to retention"},
 		{Kind: DiskDegrading, Notice: true, Threshold: 275, Unit: "percent of expected", Doc: "a disk is getting slower"},

@@ -200,6 +200,7 @@ func sampleDir(d *local.Directory) telemetry.Dir {
 	s := telemetry.Dir{
 		Path: d.Path, ID: d.ID, MetadataOnly: d.MetadataOnly, Replicas: d.Replicas, ReusableBytes: d.ReusableBytes(),
 		TotalBytes: d.Space.Total(), FreeBytes: d.Space.Free(), ReserveBytes: d.Space.Reserve(), Low: d.Space.Low(), Full: d.Space.Full(),
+		AwaitsJournal: d.AwaitsJournal,
 	}
 	if !d.Online() {
 		s.Failure = d.Err.Error()

@@ -152,6 +152,7 @@ type Dir struct {
 
 	SetAsideFiles int           // the files in storage.SetAsideDir
 	FirstSetAside storage.LogID // the log of the first
+	AwaitsJournal bool          // the journal was missing from its volume, so a new one is in the directory
 
 	// The directory's shares of Disk.Commits and Disk.AppendBytes.
 	Commits     Histogram

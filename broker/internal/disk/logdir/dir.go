@@ -22,6 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -71,6 +72,8 @@ type Dir struct {
 	Space diskspace.Monitor
 	// Replicas counts the open replicas. The partition table maintains it.
 	Replicas int
+	// AwaitsJournal says that the store has started without the journal that it had on a volume.
+	AwaitsJournal bool
 	// Err is why the directory is offline, or nil. It stays offline until the node restarts.
 	Err error
 	// SetAside is the last listing of the records that were set aside, or nil.
@@ -251,6 +254,7 @@ func (d *Dir) updateOutOfSpace(err error) {
 
 // SetRecovered takes the result of job.Recover.
 func (d *Dir) SetRecovered(rec *storage.Recovered) {
+	d.AwaitsJournal = rec.SalvageDir == journaldir.AwaitedDir
 	for i := range rec.Logs {
 		d.unopened[rec.Logs[i].ID] = &rec.Logs[i]
 	}

@@ -36,3 +36,14 @@ func lowJournalVolume(v *view) []health.Problem {
 	p.LogDir = path
 	return []health.Problem{p}
 }
+
+// unusedJournalVolume reports a node that still awaits its former journal, once corruptReplicas no longer does.
+func unusedJournalVolume(v *view) []health.Problem {
+	for _, d := range v.Dirs {
+		if d.AwaitsJournal && v.Journal.Path != "" && v.Replicas.Corrupt == 0 {
+			return []health.Problem{localProblem(v, health.SettingInactive, "pawl.journal.dir has no effect yet, so the journal is in the data directory",
+				"the journal was missing from its volume at a start", "make sure that the volume is mounted, then shut the node down cleanly and start it")}
+		}
+	}
+	return nil
+}

@@ -41,3 +41,19 @@ func TestStallNamesTheJournalVolume(t *testing.T) {
 		t.Errorf("the cause is %q", p.Cause)
 	}
 }
+
+func TestUnusedJournalVolumeIsReportedOnceNoReplicaIsCorrupt(t *testing.T) {
+	c := newCluster(t, 2)
+	s := &c.nodes[2].sample
+	s.Journal.Path = "/journal"
+	for _, x := range []struct {
+		corrupt      int
+		awaits, want bool
+	}{{1, true, false}, {0, true, true}, {0, false, false}} {
+		s.Dirs, s.Replicas.Corrupt = []telemetry.Dir{{Path: "/data", AwaitsJournal: x.awaits}}, x.corrupt
+		c.expect(10 * time.Second)
+		if got := c.reports(health.SettingInactive); got != x.want {
+			t.Errorf("%+v: got %t", x, got)
+		}
+	}
+}

@@ -183,6 +183,7 @@ func TestClusterNodeRecoversFromAWrongJournalVolume(t *testing.T) {
 			wantText(t, n.Log(), "rebuilt the logs", n.JournalDir)
 			c.AwaitInSync(topic)
 			c.wantRecords(20, 10)
+			c.AwaitOutput("shut the node down cleanly and start it", "cluster", "health", "--json")
 			c.StopAndCheck()
 			if got := exported(c, n.DataDirs()); got != 30 {
 				t.Errorf("the node has %d records, want 30", got)
