@@ -14,25 +14,33 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
+const lateRecords = 100
+
 func TestRollingUpgradeWithAwaitedJournals(t *testing.T) {
 	release, level := buildRelease(t)
 	if level < metadata.LevelDelegation {
 		t.Skip("the release has no journal volumes")
 	}
 	current := testcluster.Build(t, ".")
-	t.Run("rollback", func(t *testing.T) { mountLate(t, release, current, release, current) })
+	awaitsNoJournal := strings.HasPrefix(os.Getenv("RELEASE_COMMIT"), "1ac2d32e")
+	t.Run("rollback", func(t *testing.T) {
+		c := mountLate(t, release, current, release, current)
+		if awaitsNoJournal { // that release has made the replicas ineligible
+			electAsAdvised(t, c)
+		}
+		wantLateRecords(t, c)
+	})
 	t.Run("upgrade", func(t *testing.T) {
-		if strings.HasPrefix(os.Getenv("RELEASE_COMMIT"), "1ac2d32e") {
+		if awaitsNoJournal {
 			t.Skip("release 0.7.0 awaits no journal")
 		}
-		mountLate(t, release, release, current)
+		wantLateRecords(t, mountLate(t, release, release, current))
 	})
 }
 
 // mountLate writes records with one binary, cuts the power, and starts the next without the journal volumes. It then
-// mounts those, and starts each further binary. The last must serve all records.
-func mountLate(t *testing.T, writer, beforeMount string, afterMount ...string) {
-	const records = 100
+// mounts those, and starts each further binary.
+func mountLate(t *testing.T, writer, beforeMount string, afterMount ...string) *testcluster.Cluster {
 	c := testcluster.New(t, writer, 3)
 	for _, n := range c.Nodes {
 		n.JournalDir = filepath.Join(t.TempDir(), "volume")
@@ -48,7 +56,7 @@ func mountLate(t *testing.T, writer, beforeMount string, afterMount ...string) {
 	c.CreateTopic("late", 1)
 	c.AwaitInSync("late")
 	client := c.Client()
-	for range records {
+	for range lateRecords {
 		must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "late", Value: []byte("v")}).FirstErr())
 	}
 	for _, n := range c.Nodes {
@@ -77,9 +85,18 @@ func mountLate(t *testing.T, writer, beforeMount string, afterMount ...string) {
 		}
 		start(binary)
 	}
+	return c
+}
+
+func electAsAdvised(t *testing.T, c *testcluster.Cluster) {
+	c.AwaitOutput("pawl cluster elect TOPIC PARTITION --unclean", "cluster", "health")
+	t.Log(c.MustRun("cluster", "elect", "late", "0", "--unclean"))
+}
+
+func wantLateRecords(t *testing.T, c *testcluster.Cluster) {
 	c.AwaitInSync("late")
-	if got := len(testcluster.Values(c.Read("late")...)); got != records {
-		t.Errorf("the topic has %d records, want %d", got, records)
+	if got := len(testcluster.Values(c.Read("late")...)); got != lateRecords {
+		t.Errorf("the topic has %d records, want %d", got, lateRecords)
 	}
 	c.StopAndCheck()
 }
