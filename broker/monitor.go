@@ -54,7 +54,7 @@ func (n *Node) startMonitor(clean bool) {
 	}
 }
 
-// highWatermark implements monitor.Config.HighWatermark.
+// consumerProgress implements monitor.Config.Progress.
 func (n *Node) consumerProgress(topic string, index int32, consumer uint64) (fetched, highWatermark int64) {
 	t, ok := n.Image().Topic(topic)
 	if !ok {

@@ -189,8 +189,12 @@ func (f *forks) checkCandidacies() {
 	f.beginEpoch(metadata.NoNode)
 	for _, n := range f.nodes {
 		logs, _ := candidate.Decode(n.out.Candidacies)
-		f.Require(len(logs) == 1, "node %d reports %v", n.id, logs)
-		got, p := logs[0], n.partition()
+		f.Require(len(logs) > 0, "node %d reports %v", n.id, logs)
+		for _, prefix := range logs[:len(logs)-1] {
+			endsEpoch := n.log[prefix.End-1].leaderEpoch == prefix.LastEpoch && n.log[prefix.End].leaderEpoch > prefix.LastEpoch
+			f.Require(endsEpoch, "node %d reports the prefix %+v", n.id, prefix)
+		}
+		got, p := logs[len(logs)-1], n.partition()
 		want := got
 		want.LeaderEpoch, want.Start, want.HighWatermark, want.End = f.state.LeaderEpoch, p.View.Start(), p.Replica.HighWatermark(), n.log.end()
 		for i := want.End - 1; i >= want.Start && n.log[i].leaderEpoch == n.log[want.End-1].leaderEpoch; i-- {

@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -116,9 +119,9 @@ func TestOnlyTheLateReplicaKeepsItsTail(t *testing.T) {
 		e.config.MinISR = 2
 		e.boot(4, 1)
 		e.create(topic, 1, 2, 3, 4)
-		e.produce(acksAll, message{})
 		// Two leaders in turn fail with a record of their own. The first does not become eligible.
 		for _, leader := range []node{2, 3} {
+			e.produce(acksAll, message{})
 			unblock := e.block(leader, without([]node{3, 4}, leader)...)
 			e.produce(1, message{})
 			e.Machine(leader).HeldDown = true
@@ -134,8 +137,8 @@ func TestOnlyTheLateReplicaKeepsItsTail(t *testing.T) {
 		e.settle()
 		e.start(3)
 		e.never(5*time.Second, "the late replica rejoins", func() bool { return e.inSync(3) })
-		e.requireEqual("the late replica's log end", e.replica(3).LogEnd, 2)
-		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+		e.requireEqual("the late replica's log end", e.replica(3).LogEnd, 3)
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
 	})
 }
 
@@ -176,4 +179,34 @@ func TestStoppedPartitionIsAViolationOnlyWithEnoughReplicas(t *testing.T) {
 	}
 	requireViolation(t, "intact partitions resume in time", stall(4))
 	mustPlay(t, stall(3, 4))
+}
+
+func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
+	restore := func(hidesReports bool) func(*env) {
+		return func(e *env) {
+			e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 1000
+			e.boot(4, 1)
+			e.Check.AllowDocumentedLoss()
+			e.create(topic, 1, 2, 3, 4)
+			e.produce(acksAll, message{})
+			old := e.Machine(2).Disk.Contents()
+			e.produce(acksAll, message{})
+			e.kill(3)
+			e.settle()
+			e.kill(2, 4)
+			e.Machine(2).ReplaceFiles(0, old)
+			e.Intercept = func(r cluster.PeerRequest) bool {
+				const tagLogs = wire.FirstTag + 70 // candidate.TagLogs
+				heartbeat, ok := r.Body.(*kmsg.BrokerHeartbeatRequest)
+				if ok {
+					_, ok = wire.GetTagBytes(&heartbeat.UnknownTags, tagLogs)
+				}
+				return ok && hidesReports && r.From.NodeID() == 3
+			}
+			e.start(2, 3)
+			e.await("the ineligible replica leads", func() bool { return e.partition().Leader == 3 })
+		}
+	}
+	mustPlay(t, restore(false))
+	requireViolation(t, "ISR and ELR have all committed records", restore(true))
 }
