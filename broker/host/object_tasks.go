@@ -35,7 +35,7 @@ func (o *objectTasks) Start(id objstore.TaskID, task objstore.Task) {
 	o.running.Go(func() {
 		defer o.host.recoverCrash("object store task")
 		if task.Class() == objstore.Download {
-			memory.UnsentChunks.Admit(o.ctx.Done(), func() {})
+			memory.UnsentChunks.Admit(o.ctx.Done())
 		}
 		o.host.Post(broker.ObjectDone{Result: objstore.Run(o.store, id, objstore.WithYield(task, o.newYield()))})
 	})

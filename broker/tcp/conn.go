@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/remedy"
 )
 
 const (
@@ -43,9 +44,10 @@ type conn struct {
 	stopping   *atomic.Bool // set when its listener stops reading requests
 	isPeer     bool         // accepted on the peer listener
 
-	quotaDelay time.Duration // how long the reader waits before it starts
-	usage      clientUsage
-	done       chan struct{} // closed with the connection
+	quotaDelay   time.Duration // how long the reader waits before it starts
+	usage        clientUsage
+	done         chan struct{} // closed with the connection
+	closeCounted atomic.Bool
 
 	// budgeted is set on a client listener of a process with a memory limit; see unsent.go.
 	budgeted  bool
@@ -207,6 +209,7 @@ func (c *conn) step() error {
 	}
 	var req broker.Request
 	c.server.mu.Lock()
+	waitedForMemory, _ := c.state.Waits()
 	hasRequest, err := c.state.Step(c.lastRead, &req)
 	if hasRequest && !c.used {
 		_, isApiVersions := req.Body.(*kmsg.ApiVersionsRequest)
@@ -216,6 +219,12 @@ func (c *conn) step() error {
 		c.usage.observe(&req.Request)
 	}
 	c.endAuthenticationIfEstablished()
+	switch forMemory, forResponses := c.state.Waits(); {
+	case forMemory && !waitedForMemory:
+		remedy.RequestMemory.Add(1)
+	case forResponses && !blocked:
+		remedy.InFlight.Add(1)
+	}
 	if blocked && err == nil && c.state.Need() == transport.NeedResume {
 		c.awaitResume()
 	}
@@ -266,6 +275,14 @@ func (c *conn) postAll() {
 	}
 }
 
+// countClose counts the first reason for which the node closes a connection of a client listener.
+func (c *conn) countClose(reason *remedy.Counter) {
+	isFirst := !c.closeCounted.Swap(true)
+	if isFirst && !c.isPeer {
+		reason.Add(1)
+	}
+}
+
 // logClose logs why the connection was closed: a failed login in the audit log, a fault of the other side as a
 // rate-limited warning, and anything else at debug level.
 func (c *conn) logClose(err error) {
@@ -289,11 +306,17 @@ func (c *conn) logClose(err error) {
 	case invalid && c.isPeer:
 		warn("invalid handshake on the peer listener", attrs...)
 	case errors.Is(err, wire.ErrNotKafka):
+		c.countClose(remedy.InvalidRequest)
 		warn("closing connection that does not use the Kafka protocol", attrs...)
 	case invalid:
+		c.countClose(remedy.InvalidRequest)
 		warn("closing connection after an invalid request", attrs...)
 	case errors.Is(err, transport.ErrTimeout) && !c.isPeer:
+		c.countClose(remedy.IncompleteRequest)
 		warn("closing connection after an incomplete request", attrs...)
+	case errors.Is(err, transport.ErrIdle):
+		c.countClose(remedy.Idle)
+		fallthrough
 	default:
 		c.server.log.Debug("connection closed", attrs...)
 	}

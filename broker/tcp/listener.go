@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/remedy"
 )
 
 // Listener is a listening socket with its settings. Only Socket or Acceptor is required.
@@ -141,9 +142,16 @@ func (s *Server) throttleAccept(c *conn, perSecond int) {
 	_, listenerRate := l.Security.Limits()
 	listenerDelay := l.acceptRate.reserve(s.now(), listenerRate)
 	s.mu.Unlock()
+	if max(sharedDelay, listenerDelay, c.quotaDelay) > 0 {
+		remedy.ConnectionRate.Add(1)
+	}
 	time.Sleep(max(sharedDelay, listenerDelay))
 
-	for oldest, took := s.oldestIfFull(l); oldest != nil; oldest, took = s.oldestIfFull(l) {
+	oldest, took := s.oldestIfFull(l)
+	if oldest != nil {
+		remedy.PendingLogins.Add(1)
+	}
+	for ; oldest != nil; oldest, took = s.oldestIfFull(l) {
 		// While handshakes wait for a CPU, the node is the slow side, and making room would only waste its work.
 		if took < evictAfter || len(l.handshakes) > 0 {
 			time.Sleep(acceptRetryDelay)

@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -22,7 +23,9 @@ type messageState struct {
 	suppressed int // lines since loggedAt
 }
 
-func (l *limitedLog) warn(msg string, attrs ...any) {
+func (l *limitedLog) warn(msg string, attrs ...any) { l.write(slog.LevelWarn, msg, attrs...) }
+
+func (l *limitedLog) write(level slog.Level, msg string, attrs ...any) {
 	l.mu.Lock()
 	state := l.messages[msg]
 	if state == nil {
@@ -45,5 +48,5 @@ func (l *limitedLog) warn(msg string, attrs ...any) {
 	if suppressed > 0 {
 		attrs = append(attrs, slog.Int("suppressed", suppressed))
 	}
-	l.log.Warn(msg, attrs...)
+	l.log.Log(context.Background(), level, msg, attrs...)
 }

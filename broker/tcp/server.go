@@ -52,7 +52,8 @@ type Server struct {
 	clientsStopping atomic.Bool           // client requests are no longer read
 	peersStopping   atomic.Bool           // peer requests are no longer read
 	openClients     atomic.Int64          // the sum of byAddress
-	listings        memory.Recipient      // holds the reservations of admitListing
+	listings        sync.Map              // its keys are the wire.Callers that have one of listingSlots
+	listingSlots    chan struct{}         // a semaphore for admitListing
 	workers         sync.WaitGroup        // the readers and writers of all connections
 
 	// mu guards this group of fields. It is never held during I/O, decoding or copying.
@@ -100,11 +101,12 @@ func New(cfg Config, log *slog.Logger) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, log: log, limitedLog: limitedLog{log: log}, start: time.Now(),
-		state:       transport.NewServer(transport.Config(cfg)),
-		decodeSlots: make(chan struct{}, min(runtime.GOMAXPROCS(0), maxDecodeSlots)),
-		listeners:   map[*listener]struct{}{},
-		byAddress:   map[string]int{},
-		conns:       map[uint64]*conn{},
+		state:        transport.NewServer(transport.Config(cfg)),
+		decodeSlots:  make(chan struct{}, min(runtime.GOMAXPROCS(0), maxDecodeSlots)),
+		listingSlots: make(chan struct{}, maxListings),
+		listeners:    map[*listener]struct{}{},
+		byAddress:    map[string]int{},
+		conns:        map[uint64]*conn{},
 	}
 	s.addressRates.limiters = map[string]rateLimiter{}
 	s.closedCond.L = &s.mu

@@ -534,6 +534,9 @@ func TestClientThatDoesNotReadIsCut(t *testing.T) {
 		c.send(framed(i, fetchRequest()))
 	}
 	<-gone
+	if !d.log.has("does not read its responses") {
+		t.Error("the log has no reason")
+	}
 }
 
 func TestRequestsAreAdmittedByTheMemoryTheyTake(t *testing.T) {

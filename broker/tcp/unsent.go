@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/remedy"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -26,11 +27,7 @@ const (
 	listingTimeout = 2 * time.Second
 )
 
-func listingReservation(caller wire.Caller) memory.Item {
-	return memory.Item{ID: caller, Bytes: memory.MetadataResponses.Bytes() / maxListings}
-}
-
-// admitListing holds back a listing until there is room for its response. The reservation outlives the connection,
+// admitListing holds back a listing until there is room for its response. Its slot outlives the connection,
 // because the node builds the response anyway.
 func (c *conn) admitListing(req *broker.Request) {
 	body, ok := req.Body.(*kmsg.MetadataRequest)
@@ -38,9 +35,22 @@ func (c *conn) admitListing(req *broker.Request) {
 		return
 	}
 	c.postAll()
-	listings, item := &c.server.listings, listingReservation(req.Caller)
-	memory.UnsentMetadata.Admit(c.done, func() { memory.UnsentMetadata.Hold(listings, item) })
-	time.AfterFunc(listingTimeout, func() { memory.UnsentMetadata.Release(listings, item) })
+	s, caller := c.server, req.Caller
+	select {
+	case s.listingSlots <- struct{}{}:
+	case <-c.done:
+		return
+	}
+	memory.UnsentMetadata.Admit(c.done)
+	s.listings.Store(caller, nil)
+	time.AfterFunc(listingTimeout, func() { s.endListing(caller) })
+}
+
+// endListing frees the slot of a request, if it has one.
+func (s *Server) endListing(caller wire.Caller) {
+	if _, ok := s.listings.LoadAndDelete(caller); ok {
+		<-s.listingSlots
+	}
 }
 
 func (l *listener) isListing(req *kmsg.MetadataRequest) bool {
@@ -61,10 +71,11 @@ func (l *listener) isListing(req *kmsg.MetadataRequest) bool {
 }
 
 // countResponse applies count, which is Hold or Release, to the memory of a response.
-func (c *conn) countResponse(body wire.Body, count func(*memory.Unsent, *memory.Recipient, memory.Item)) {
+func (c *conn) countResponse(body wire.Body, count func(*memory.Unsent, *memory.Recipient, ...memory.Item)) {
+	var chunks []memory.Item
 	countRegion := func(r storage.Region) {
 		if f, ok := r.File.(memoryFile); ok && r.Len > 0 {
-			count(memory.UnsentChunks, &c.recipient, memory.Item{ID: &f.Bytes()[0], Bytes: int64(len(f.Bytes()))})
+			chunks = append(chunks, memory.Item{ID: &f.Bytes()[0], Bytes: int64(len(f.Bytes()))})
 		}
 	}
 	switch body := body.(type) {
@@ -87,6 +98,9 @@ func (c *conn) countResponse(body wire.Body, count func(*memory.Unsent, *memory.
 			countRegion(r)
 		}
 	}
+	if len(chunks) > 0 {
+		count(memory.UnsentChunks, &c.recipient, chunks...)
+	}
 }
 
 // holdResponse counts a response of the node. c is nil if it has been closed. The caller holds mu.
@@ -95,7 +109,7 @@ func (s *Server) holdResponse(c *conn, r reply) {
 		c.countResponse(r.resp.Body, (*memory.Unsent).Hold)
 	}
 	if _, ok := r.resp.Body.(*kmsg.MetadataResponse); ok {
-		memory.UnsentMetadata.Release(&s.listings, listingReservation(r.caller))
+		s.endListing(r.caller)
 	}
 }
 
@@ -108,6 +122,7 @@ func (c *conn) releaseResponses() {
 func (c *conn) closeStalled() {
 	c.server.limitedLog.warn("closing connection whose unread responses hold memory that other clients wait for",
 		slog.String("address", c.remote.String()))
+	c.countClose(remedy.ResponseMemory)
 	c.close()
 }
 

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"crypto/rand"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/remedy"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -41,13 +43,17 @@ func TestStalledClientGivesUpItsChunk(t *testing.T) {
 	reading, stalled := d.dial(), d.dial()
 	reading.send(framed(1, fetchRequest()))
 	reading.receive()
-	stalled.send(framed(1, fetchRequest()))
-	if _, err := stalled.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
+	for d.taken() > 0 { // until its response is released
+		time.Sleep(time.Millisecond)
 	}
-	memory.UnsentChunks.Admit(nil, func() {})
-	if !d.log.has("unread responses hold memory") {
-		t.Error("a download was admitted while the stalled client held the budget")
+	closes := remedy.ResponseMemory.Load()
+	stalled.send(bytes.Repeat(framed(1, fetchRequest()), 2))
+	for !d.log.has("unread responses hold memory") { // until the node has given both responses
+		memory.UnsentChunks.Admit(nil)
+		time.Sleep(time.Millisecond)
+	}
+	if got := remedy.ResponseMemory.Load() - closes; got != 1 {
+		t.Errorf("%d closes were counted", got)
 	}
 	reading.send(framed(2, fetchRequest()))
 	reading.receive()

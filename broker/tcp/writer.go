@@ -11,10 +11,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/remedy"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
@@ -52,6 +55,7 @@ func (c *conn) write() {
 		} else {
 			err = w.send(next.responses)
 		}
+		c.noteSendResult(next.responses[len(next.responses)-1].Content(), err)
 		mustClose := c.sent(next.responses) // a response may ask to close the connection
 		if err != nil {
 			c.server.log.Debug("failed to send response", slog.String("address", c.remote.String()), slog.Any("err", err))
@@ -62,6 +66,23 @@ func (c *conn) write() {
 		}
 		if err != nil || mustClose {
 			return
+		}
+	}
+}
+
+// noteSendResult counts the close that follows from the last response of a write, or from the write's error.
+func (c *conn) noteSendResult(last wire.Response, err error) {
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.countClose(remedy.UnreadResponse)
+		// This is no warning, because Java's consumer reads nothing while the application works between polls.
+		c.server.limitedLog.write(slog.LevelInfo, "closing connection that does not read its responses", slog.String("address", c.remote.String()))
+	case last.Close:
+		switch last.Body.(type) {
+		case *kmsg.MetadataResponse, *kmsg.FindCoordinatorResponse:
+			c.countClose(remedy.StaleMetadata)
+		case nil:
+			c.countClose(remedy.FailedRequest)
 		}
 	}
 }
@@ -288,13 +309,13 @@ func (w *writer) sendRegion(r storage.Region) error {
 }
 
 // extendDeadline extends the write deadline for one more chunk. Setting a deadline has a cost, so
-// it does so only after a quarter of the timeout has passed.
+// it adds a quarter of the timeout, and does nothing until that has passed.
 func (w *writer) extendDeadline() error {
 	timeout := w.conn.server.cfg.WriteTimeout
 	now := time.Now()
-	if w.deadline.Sub(now) >= timeout-timeout/4 {
+	if w.deadline.Sub(now) >= timeout {
 		return nil
 	}
-	w.deadline = now.Add(timeout)
+	w.deadline = now.Add(timeout).Add(timeout / 4)
 	return w.conn.socket.SetWriteDeadline(w.deadline)
 }

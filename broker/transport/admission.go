@@ -41,6 +41,10 @@ type pool struct {
 	waiting    []memoryWaiter
 }
 
+// allowsPipelining reports whether a connection with a request in flight may reserve bytes. The last quarter of the pool
+// is for the other connections, so that one client's unread responses or long polls cannot stop them.
+func (p *pool) allowsPipelining(bytes int64) bool { return p.used+bytes <= p.size-p.size/4 }
+
 type memoryWaiter struct {
 	conn  *Conn
 	bytes int64

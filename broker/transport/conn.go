@@ -71,7 +71,7 @@ type Conn struct {
 	delegated          bool             // the connection is a DelegatedClient's
 	reserved           reservation      // memory held by the request being read
 	waitsForMemory     bool             // waiting in a pool's queue for memory
-	atInFlightLimit    bool             // the reader has stopped at the in-flight limit
+	atInFlightLimit    bool             // the reader has stopped until a response is sent
 	pending            pendingRequests  // requests whose responses have not been taken
 	sending            int              // responses between Take and Sent
 	finalResponseTaken bool             // a response that closes the connection was taken
@@ -82,6 +82,9 @@ type Conn struct {
 
 // Peer returns the node at the other end, or wire.NoPeer.
 func (c *Conn) Peer() metadata.NodeID { return c.peer }
+
+// Waits reports whether the reader waits for request memory, or for the responses to its own earlier requests.
+func (c *Conn) Waits() (forMemory, forResponses bool) { return c.waitsForMemory, c.atInFlightLimit }
 
 // IsProduce reports whether the frame to be decoded is a Produce request, which
 // may take Config.MaxDecompressed bytes to validate.
@@ -225,9 +228,16 @@ func (c *Conn) reserveMemory(now clock.Instant) Need {
 	a := &c.server.admission
 	c.unmuteAt = 0
 	askedForMemory := c.waitsForMemory || c.reserved != reservation{}
+	pool := decodePool
+	if !c.frameComplete() {
+		pool = a.poolFor(c.reserveBytes, c.IsProduce())
+	}
+	askedThisPool := c.waitsForMemory || c.reserved[pool] > 0
 	switch {
+	case !askedThisPool && c.InFlight() > 0 && !a.pools[pool].allowsPipelining(c.reserveBytes):
+		c.atInFlightLimit = true
 	case c.frameComplete(): // the body has arrived, and needs memory for decoding
-		if a.acquire(c, decodePool, c.reserveBytes) {
+		if a.acquire(c, pool, c.reserveBytes) {
 			return NeedDecode
 		}
 	// In the remaining cases only the header has arrived. A mute and the in-flight limit hold back a request
@@ -238,7 +248,7 @@ func (c *Conn) reserveMemory(now clock.Instant) Need {
 	case !askedForMemory && c.pending.len() >= c.server.inFlightLimit():
 		assert.Reached("transport: connection at its in-flight limit")
 		c.atInFlightLimit = true
-	case a.acquire(c, a.poolFor(c.reserveBytes, c.IsProduce()), c.reserveBytes):
+	case a.acquire(c, pool, c.reserveBytes):
 		return NeedInput
 	}
 	return NeedResume

@@ -161,6 +161,25 @@ func TestMemoryIsGrantedInOrder(t *testing.T) {
 	}
 }
 
+func TestOneConnectionLeavesMemoryToOthers(t *testing.T) {
+	wide := &kmsg.MetadataRequest{Version: 1, Topics: slices.Repeat([]kmsg.MetadataRequestTopic{{Topic: new("topic")}}, 600)}
+	for pool, frame := range map[string][]byte{
+		"small produces": request(0, 1000), "frames": request(0, 60_000), "decoding": wire.AppendRequest(nil, 0, "c", wide),
+	} {
+		cfg := DefaultConfig()
+		cfg.RequestMemory = 1 << 20
+		s := NewServer(cfg)
+		hoarder := accept(t, s, 1, Endpoint{})
+		feed(t, hoarder, slices.Repeat(frame, cfg.InFlight))
+		if _, forResponses := hoarder.Waits(); !forResponses {
+			t.Errorf("%s: the first connection does not wait for its responses", pool)
+		}
+		if len(feed(t, accept(t, s, 2, Endpoint{}), frame)) != 1 {
+			t.Errorf("%s: the second connection waits", pool)
+		}
+	}
+}
+
 func TestContextAndFrameReuse(t *testing.T) {
 	s := NewServer(DefaultConfig())
 	c := accept(t, s, 1, Endpoint{RemoteHost: "h"})

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"math"
+	"runtime/metrics"
 	"sync/atomic"
 )
 
@@ -55,6 +56,16 @@ func (b Budget) Bytes() int64 { return b.Under(processLimitBytes.Load()) }
 
 // Scale reduces n, a part of the budget, by as much as the process's limit reduces the whole.
 func (b Budget) Scale(n int) int { return max(int(int64(n)*b.Bytes()/b.maxBytes), 1) }
+
+// readSpare returns how far the process was from a shortage of memory at the latest garbage collection, and the number
+// of that collection. A shortage begins early enough to leave room for garbage, the kernel and a burst of other work.
+func readSpare() (bytes int64, collection uint64) {
+	const reservedBytes = 128 << 20
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
+	metrics.Read(s)
+	liveBytes := int64(s[0].Value.Uint64() + s[1].Value.Uint64())
+	return (processLimitBytes.Load()-reservedBytes)/3*2 - liveBytes, s[2].Value.Uint64()
+}
 
 var copyBufferBytes atomic.Int64
 

@@ -12,7 +12,7 @@ var layers = []layer{
 	// Types and formats that any package may use.
 	{"foundation", `storage/assert storage/record broker/clock broker/gate broker/health broker/textfile
 		broker/internal/access/secret broker/internal/isoduration broker/internal/list internal/httpconfig
-		internal/jobfield internal/memory internal/objstore internal/remotelog internal/backup/backupwire
+		internal/jobfield internal/memory internal/remedy internal/objstore internal/remotelog internal/backup/backupwire
 		internal/registry/registrywire internal/registry/schema/... internal/setting internal/advice internal/grouplag`},
 	// Raft, which knows neither Kafka nor files.
 	{"consensus", `broker/quorum/...`},

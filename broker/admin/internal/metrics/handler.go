@@ -84,6 +84,7 @@ func (h *handler) scrape(ctx context.Context, w *writer) {
 	writeStatus(w, h.broker.Status(), h.broker.Health())
 	writeHealth(w, h.broker.ClusterHealth())
 	writeListeners(w, h.broker.ListenerStats())
+	writeRemedies(w)
 	writeCertificates(w, h.broker.Security().Certificates())
 	writeLinks(w, h.broker.Links())
 	h.services.write(w)

@@ -7,6 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/tcp"
 	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/internal/remedy"
 )
 
 // This file writes the metrics of connections, authentication, certificates, ACLs and quotas.
@@ -40,6 +41,16 @@ func writeListeners(w *writer, stats []tcp.ListenerStats) {
 	sum(w.counter(prefix+"successful_reauthentication_total", "Renewed SASL sessions."), func(l listener) int64 { return l.Reauthenticated })
 	sum(w.counter(prefix+"failed_authentication_total", "Connections closed after a failed handshake or an expired session."),
 		func(l listener) int64 { return l.Failed })
+}
+
+func writeRemedies(w *writer) {
+	write := func(w *writer, counters []*remedy.Counter) {
+		for _, c := range counters {
+			w.writeInt(label("reason", c.Reason), c.Load())
+		}
+	}
+	write(w.counter("pawl_connections_closed_total", "Client connections that the node has closed."), remedy.Closes)
+	write(w.counter("pawl_client_waits_total", "Times that a limit has held back clients."), remedy.Waits)
 }
 
 func writeCertificates(w *writer, certificates []security.Certificate) {

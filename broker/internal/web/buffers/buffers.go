@@ -14,6 +14,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/internal/memory"
+	"github.com/pawlbroker/pawl/internal/remedy"
 )
 
 const (
@@ -121,6 +122,7 @@ func (h *Hold) Grow(bytes int) error {
 	if h.grow(bytes, budget.waiters) {
 		return nil
 	}
+	remedy.HTTPMemory.Add(1)
 	// Two requests that hold large amounts could wait for each other, so the second one fails.
 	holdsMuch := func(w *waiter) bool { return w.hold.largeBytes > maxSmallBytes }
 	w := &waiter{h, bytes, make(chan struct{})}
