@@ -489,11 +489,11 @@ apt-install = [ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(1) 2>&1 | sort -
 podman:
 	@$(call apt-install,$(PODMAN_PACKAGES))
 
-test-containers-short: podman $(if $(PAWL),,bin/pawl) ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
+test-containers-short: podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
 	$(SYSTEM_TEST) $(call IN_PODMAN) -timeout 30m -tags containers ./systemtest/containers -short $(CONTAINERS)
 
 CONTAINER_DATA = workloads/internal/systemtest/containers/testdata
-CONTAINER_TOOLS = bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
+CONTAINER_TOOLS = bin/outages bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
 
 test-containers: podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) $(HELM) ## the images, Compose, Testcontainers, the Debian unit and the chart's pods under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
 	$(GO) mod download

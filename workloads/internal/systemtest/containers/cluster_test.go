@@ -23,6 +23,9 @@ type cluster struct {
 	containers []*container
 	flags      []string    // of podman run, for every node
 	tls        *tls.Config // for clients; nil until secure is called
+	caFile     string
+	// volumePrefix is empty for named volumes, or a directory with a final slash that has one for each node.
+	volumePrefix string
 }
 
 // newCluster configures a cluster without starting it.
@@ -50,8 +53,8 @@ func (c *cluster) secure(t *testing.T) {
 	}
 	dir := t.TempDir()
 	run(t, "sh", "-ec", `cd "$0"
-		openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=ca -keyout ca.key -out ca.crt
-		openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=node -CA ca.crt -CAkey ca.key -keyout - \
+		openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=ca -keyout ca.key -out ca.crt
+		openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=node -CA ca.crt -CAkey ca.key -keyout - \
 			-addext basicConstraints=CA:FALSE -addext "subjectAltName=$1" >node.pem
 		chmod a+rX . ca.crt node.pem`, dir, strings.Join(names, ","))
 	c.flags = slices.Concat(c.flags, []string{"--volume=" + dir + ":/tls:ro"}, env(
@@ -59,7 +62,8 @@ func (c *cluster) secure(t *testing.T) {
 		"PAWL_SSL_KEYSTORE_LOCATION=/tls/node.pem", "PAWL_SSL_TRUSTSTORE_LOCATION=/tls/ca.crt",
 		"PAWL_SASL_ENABLED_MECHANISMS=SCRAM-SHA-512", "PAWL_BOOTSTRAP_SCRAM_USERS=SCRAM-SHA-512=[name=admin,password=secret]"))
 
-	ca, err := os.ReadFile(dir + "/ca.crt")
+	c.caFile = dir + "/ca.crt"
+	ca, err := os.ReadFile(c.caFile)
 	must(t, err)
 	c.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 	c.tls.RootCAs.AppendCertsFromPEM(ca)
@@ -78,7 +82,7 @@ func logIn(t *testing.T, properties ...string) {
 func (c *cluster) launch(index int) {
 	node := c.containers[index]
 	own := env(fmt.Sprint("PAWL_NODE_ID=", index+1), "PAWL_ADVERTISED_LISTENERS=CLIENT://"+node.addr())
-	node.launch(slices.Concat(own, c.flags, []string{"--volume=" + node.name + ":/var/lib/pawl", mainImage})...)
+	node.launch(slices.Concat(own, c.flags, []string{"--volume=" + c.volumePrefix + node.name + ":/var/lib/pawl", mainImage})...)
 }
 
 // start starts all nodes, and waits until they serve.

@@ -157,10 +157,15 @@ func TestMemoryOfMetadata(t *testing.T) {
 	c.loadWithRequest(t, "lookups", &kmsg.MetadataRequest{Version: 8, Topics: []kmsg.MetadataRequestTopic{{Topic: new("wide")}}}, slow)
 }
 
-func TestMemoryOfTieredTopic(t *testing.T) {
-	const batches, uploaded = 440, 400
-	c := startSmall(t, 1, "PAWL_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true", "PAWL_REMOTE_URL=file:///var/lib/pawl/objects",
-		"PAWL_LOG_DIRS=/var/lib/pawl/log", "PAWL_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS=200", "PAWL_LOG_RETENTION_CHECK_INTERVAL_MS=200")
+// The topic of fillTiered has this many batches, and its local log starts at uploaded or later.
+const batches, uploaded = 440, 400
+
+var tiered = []string{
+	"PAWL_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true", "PAWL_REMOTE_URL=file:///var/lib/pawl/objects",
+	"PAWL_LOG_DIRS=/var/lib/pawl/log", "PAWL_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS=200", "PAWL_LOG_RETENTION_CHECK_INTERVAL_MS=200",
+}
+
+func (c *cluster) fillTiered(t *testing.T) {
 	run(t, "mkdir", "-p", "-m", "777", "/proc/"+c.containers[0].state("Pid")+"/root/var/lib/pawl/objects")
 	c.fill(t, "events", largeBatch, batches, "remote.storage.enable=true", "segment.bytes=33554432", "local.retention.bytes=1")
 	admin := kadm.NewClient(c.Client())
@@ -171,6 +176,37 @@ func TestMemoryOfTieredTopic(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// Unread responses may use spare memory, of which only a larger node has any. These would take more than its limit.
+func TestMemoryToSpare(t *testing.T) {
+	long(t)
+	c := newCluster(t, 1, append(env(tiered...), "--memory=768m", "--memory-swap=768m")...)
+	c.start()
+	c.fillTiered(t)
+	c.CreateTopic("wide", 5000)
+	for load, frame := range map[string]func(int) []byte{
+		"consumers": func(i int) []byte { return fetchFrame("events", 4*i%uploaded) },
+		"listings":  func(int) []byte { return encode(&kmsg.MetadataRequest{Version: 8}) },
+	} {
+		const clients = 300
+		ctx, disconnect := context.WithTimeout(t.Context(), testcluster.Timeout)
+		defer disconnect()
+		for i := range clients {
+			conn, err := c.dialBare(ctx)
+			must(t, err)
+			_, err = conn.send(bytes.Repeat(frame(i), 16))
+			must(t, err)
+		}
+		c.wantSurvival(t, "stalled "+load, clients)
+		disconnect()
+	}
+	c.containers[0].awaitLog("unread responses hold memory")
+}
+
+func TestMemoryOfTieredTopic(t *testing.T) {
+	c := startSmall(t, 1, tiered...)
+	c.fillTiered(t)
 	replay := func(records int, group ...kgo.Opt) {
 		consumer := c.Client(append(group, kgo.ConsumeTopics("events"))...)
 		defer consumer.Close()
