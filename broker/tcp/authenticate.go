@@ -202,10 +202,9 @@ func (c *conn) startTLS(raw net.Conn) (security.Accepted, error) {
 		err = cmp.Or(wire.CheckProtocol(notTLS.RecordHeader[:]), err) // names HTTP and the PROXY protocol
 	}
 	if err != nil {
-		// A client that only tests the port and disconnects, or a shutdown of the listener, does not count as
-		// a failed login.
-		isProxyCheck := errors.Is(err, syscall.ECONNRESET) && c.listener.isProxy(c.socket.RemoteAddr())
-		if errors.Is(err, io.EOF) || isProxyCheck || c.stopping.Load() {
+		// A client that only tests the port or exits, or a shutdown of the listener, does not count as a failed login.
+		hasLeft := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		if hasLeft || c.stopping.Load() {
 			return accepted, err
 		}
 		c.claimedPrincipal = security.ClaimedPrincipal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/internal/handshakes"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
@@ -73,4 +74,28 @@ func TestProxyHeaderIsNamedOnATLSListener(t *testing.T) {
 	d := open(t, DefaultConfig(), echo)
 	d.serveTLS(nil)
 	d.wantRejected(proxyV2, "a PROXY protocol header")
+}
+
+func TestResetDuringAHandshakeIsNoFailedLogin(t *testing.T) {
+	closed := make(chan struct{})
+	d := open(t, DefaultConfig(), func(_ broker.Env, ev broker.Event) {
+		if _, ok := ev.(broker.ConnClosed); ok {
+			close(closed)
+		}
+	})
+	d.serveTLS(nil)
+	socket, err := net.Dial("tcp", d.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resetOnClose(socket)
+	leave := func(tls.ConnectionState) error { return socket.Close() }
+	if tls.Client(socket, &tls.Config{InsecureSkipVerify: true, VerifyConnection: leave}).Handshake() == nil {
+		t.Fatal("the handshake has completed")
+	}
+	<-closed
+	d.Close()
+	if d.log.has("authentication failed") {
+		t.Error("the node has logged a failed login")
+	}
 }
