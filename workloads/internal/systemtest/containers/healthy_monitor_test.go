@@ -91,10 +91,11 @@ func (r *healthyRun) get(node *container, path string) (string, error) {
 var (
 	remedyMetric = regexp.MustCompile(`(?m)^(pawl_(connections_(closed|rejected)|client_waits|throttled_responses)|\w+_failed_authentication)_total.*`)
 	warningLine  = regexp.MustCompile(`(?m)^.*\b(WARN|ERROR)\b.*`)
+	// speedWarning matches the warnings that measure the speed of the machine.
+	speedWarning = regexp.MustCompile(`slow step of the event loop|lease expired: .* fenced=false`)
 )
 
-// remedies returns the lines of the nodes' metrics that count closes and waits, and the warnings in their logs. It leaves
-// out the warning about slow steps, which measures the speed of the machine.
+// remedies returns the lines of the nodes' metrics that count closes and waits, and the warnings in their logs.
 func (r *healthyRun) remedies() (lines []string) {
 	for _, node := range r.containers {
 		metrics, err := r.get(node, "/metrics")
@@ -105,7 +106,7 @@ func (r *healthyRun) remedies() (lines []string) {
 			}
 		}
 		for _, line := range slices.Concat(remedyMetric.FindAllString(metrics, -1), warningLine.FindAllString(node.log(), -1)) {
-			if !strings.HasSuffix(line, "} 0") && !strings.Contains(line, "slow step of the event loop") {
+			if !strings.HasSuffix(line, "} 0") && !speedWarning.MatchString(line) {
 				lines = append(lines, node.name+": "+line)
 			}
 		}

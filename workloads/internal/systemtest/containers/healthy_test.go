@@ -50,6 +50,7 @@ func TestHealthyClients(t *testing.T) {
 				long(t)
 			}
 			r := startLikeChart(t, secured)
+			r.configureShareGroups()
 			r.createTopics()
 			r.workUndisturbed()
 			if !testing.Short() {
@@ -76,7 +77,7 @@ func (r *healthyRun) check(client string, err error) {
 }
 
 // startLikeChart starts three nodes with the chart's memory limit and numeric settings, and an object store. Their files
-// are in memory, so that other work on the machine's disk is no fault.
+// are in memory, and they get the CPUs before the clients do, so that other work on the machine is no fault.
 func startLikeChart(t *testing.T, secured bool) *healthyRun {
 	manifest, err := os.ReadFile(source + "/deploy/statefulset.yaml")
 	must(t, err)
@@ -87,6 +88,7 @@ func startLikeChart(t *testing.T, secured bool) *healthyRun {
 	must(t, os.Chmod(dir, 0o777))
 	flags := append(env("PAWL_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true", "PAWL_REMOTE_URL=file:///objects",
 		"PAWL_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS=500", "PAWL_LOG_RETENTION_CHECK_INTERVAL_MS=500"),
+		"--cgroup-parent=/", "--cpu-shares=65536",
 		"--memory="+string(limit), "--memory-swap="+string(limit), "--volume="+dir+"/objects:/objects")
 	for _, setting := range regexp.MustCompile(`name: (PAWL_\w+)\s+value: "(\d+)"`).FindAllStringSubmatch(string(manifest), -1) {
 		flags = append(flags, env(setting[1]+"="+setting[2])...)
@@ -114,13 +116,17 @@ func (r *healthyRun) createTopics() {
 	r.createArchive(archiveTopic, 48, 80)
 	// The first lookup creates the groups' topic, and fails meanwhile.
 	testcluster.Await(r.t, func() error { return kadm.NewClient(r.client).FindGroupCoordinators(r.t.Context(), "any").Error() })
+}
 
+func (r *healthyRun) configureShareGroups() {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for _, h := range habits() {
 		if h.role == shares {
 			req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
 				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: h.name,
-				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+					{Name: "share.auto.offset.reset", Value: new("earliest")}, {Name: "share.record.lock.duration.ms", Value: new("60000")},
+				},
 			})
 		}
 	}
@@ -185,7 +191,11 @@ func (r *healthyRun) workUndisturbed() {
 	r.running.Go(monitor.Wait)
 
 	const bin = "../../../../bin"
-	r.startProgram(java, "java", "-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xlog:disable",
+	compilers := "-XX:TieredStopAtLevel=1"
+	if r.tls != nil {
+		compilers = "-XX:TieredStopAtLevel=4" // only the last uses the CPU's instructions for AES
+	}
+	r.startProgram(java, "java", "-Xmx1g", compilers, "-XX:+UseSerialGC", "-Xlog:disable",
 		"-cp", bin+"/kafka/*", "testdata/healthy/Clients.java")
 	r.startProgram(librdkafka, bin+"/outages/venv/bin/python", "testdata/healthy/clients.py")
 	for _, h := range habits() {
