@@ -147,8 +147,8 @@ func TestRejectedPayloads(t *testing.T) {
 		{`'long'`, bytes.Repeat([]byte{0xff}, 11), "more than 64 bits"},
 		{`'boolean'`, []byte{2}, "not a boolean"},
 		{`'string'`, []byte{2, 0xff}, "UTF-8"},
-		{`'bytes'`, longs(-1), "length of -1"},
-		{`'bytes'`, longs(math.MaxInt64), "0 remain"},
+		{`['bytes']`, longs(0, -1), "length of -1"},
+		{`['bytes']`, longs(0, math.MaxInt64), "0 remain"},
 		{`{'type':'fixed','name':'F','size':2147483647}`, nil, "0 remain"},
 		{`['null']`, longs(1), "index 1 is out of range"},
 		{nulls, longs(math.MaxInt64), "too large"},
@@ -224,6 +224,26 @@ func BenchmarkValidate(b *testing.B) {
 	for b.Loop() {
 		if err := s.Validate(payload); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func TestOnlyTopLevelBytesLackALength(t *testing.T) {
+	for _, c := range []struct{ schema, json, payload string }{
+		{`'bytes'`, `'abc'`, "abc"},
+		{`'bytes'`, `''`, ""},
+		{`'bytes'`, `'\u0002a'`, "\x02a"},
+		{`{'type':'bytes','logicalType':'decimal','precision':4}`, `'ÿ'`, "\xff"},
+		{`['bytes']`, `{'bytes':'a'}`, "\x00\x02a"},
+		{`{'type':'array','items':'bytes'}`, `['a']`, "\x02\x02a\x00"},
+		{`'string'`, `'a'`, "\x02a"},
+	} {
+		s := mustParse(t, c.schema)
+		if got := mustEncode(t, s, c.json); string(got) != c.payload {
+			t.Errorf("%s as %s: got %q, want %q", c.json, c.schema, got, c.payload)
+		}
+		if got, err := s.Decode([]byte(c.payload), 100); string(got) != q(c.json) {
+			t.Errorf("%q as %s: got %s, %v", c.payload, c.schema, got, err)
 		}
 	}
 }

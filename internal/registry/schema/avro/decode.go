@@ -84,7 +84,7 @@ func (d *decoder) value(n *node, depth int) *mismatch {
 	case kindString:
 		_, m = d.string()
 	case kindBytes, kindFixed:
-		m = d.bytes(n)
+		m = d.bytes(n, depth)
 	case kindEnum:
 		m = d.enum(n)
 	case kindUnion:
@@ -236,12 +236,15 @@ func (d *decoder) string() ([]byte, *mismatch) {
 }
 
 // bytes reads a value of type bytes or fixed. Its JSON form is a string with one code point, 0 to 255, per byte.
-func (d *decoder) bytes(n *node) *mismatch {
+func (d *decoder) bytes(n *node, depth int) *mismatch {
 	var length int64
 	var m *mismatch
-	if n.kind == kindFixed {
+	switch {
+	case n.kind == kindFixed:
 		length = int64(n.sizeBytes)
-	} else {
+	case depth == 0: // Confluent's serializers omit the length if the whole schema is "bytes"
+		length = int64(len(d.rest))
+	default:
 		length, m = d.long()
 	}
 	if m != nil {

@@ -52,6 +52,10 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 	if m != nil {
 		return nil, m.toError(s.root)
 	}
+	if s.root.kind == kindBytes { // such a payload has no length; see decoder.bytes
+		_, lengthBytes := binary.Varint(e.out)
+		e.out = e.out[lengthBytes:]
+	}
 	// Defaults and the wrappers of unions can take the payload beyond the limits of a decoder.
 	if err := s.Validate(e.out); err != nil {
 		return nil, err
