@@ -217,6 +217,22 @@ func TestRegistryEvolvesSchemasWithLaxNames(t *testing.T) {
 	f.registerSchema("other", evolved, 422, "42201")
 }
 
+func TestRegistryDeclaresMapEntriesOnRequest(t *testing.T) {
+	f := newRegistryFixture(t)
+	const text, format = `syntax = "proto3"; message M { map<bool, bool> m = 1; message N {} }`, `"schemaType":"PROTOBUF"`
+	f.registerSchema("s", submitting(text, format), 200, `"id":1`)
+	f.callRegistry(`PUT /config {"explicitMapEntries":true}`, 200, "")
+	f.callRegistry("GET /config", 200, `"explicitMapEntries":true`)
+	f.registerSchema("s", submitting(text, format), 200, `"id":2`)
+	f.callRegistry("GET /schemas/ids/1/schema", 200, "map<bool, bool> m")
+	f.callRegistry("GET /schemas/ids/2/schema", 200, "option map_entry = true;")
+
+	f.callRegistry(`PUT /mode/imported {"mode":"IMPORT"}`, 200, "")
+	f.registerSchema("imported", submitting(text, format, `"id":7`), 200, "")
+	f.callRegistry("DELETE /mode/imported", 200, "")
+	f.registerSchema("imported", submitting(text, format), 200, `"id":7`)
+}
+
 func TestRegistryNamesUnsupportedFeatures(t *testing.T) {
 	f := newRegistryFixture(t)
 	manual, err := os.ReadFile("../../docs/applications/schema-registry.md")

@@ -84,6 +84,7 @@ func (c *Client) prepare(ctx context.Context, s Submission) (*candidate, error) 
 	}
 	cand := &candidate{subject: s.Subject, content: content, targets: targets, state: state, settings: settingsOf(state)}
 	cand.normalize = s.Normalize || cand.settings.Option(OptionNormalize) == "true"
+	source.ExplicitMapEntries = cand.settings.Option(OptionExplicitMapEntries) == "true"
 
 	// A new schema must parse strictly by default. One that parses only leniently may still match a stored version.
 	isAvro := content.Format == schema.Avro
@@ -169,7 +170,12 @@ func (c *Client) isSpellingOf(ctx context.Context, cand *candidate, stored rw.Co
 	if !respelled.Matches(cand.content) {
 		return false, nil
 	}
-	parsed, err := c.ParseStored(ctx, stored)
+	var parsed schema.Schema
+	source, err := c.Source(ctx, stored)
+	if err == nil {
+		source.ExplicitMapEntries = cand.settings.Option(OptionExplicitMapEntries) == "true"
+		parsed, err = c.parse(source)
+	}
 	if errors.Is(err, schema.ErrInvalid) {
 		return false, nil
 	}

@@ -41,6 +41,8 @@ const (
 	OptionValidateFields = "validateFields"
 	// OptionValidateNew, if false, accepts new Avro schemas with invalid names and defaults.
 	OptionValidateNew = "validateNewSchemas"
+	// OptionExplicitMapEntries, which is pawl's own, is schema.Source.ExplicitMapEntries for submitted schemas.
+	OptionExplicitMapEntries = "explicitMapEntries"
 	// OptionPolicy is STRICT, the default, or LENIENT, which relaxes the rules of JSON Schema.
 	OptionPolicy = "compatibilityPolicy"
 	// OptionAlias names another subject. The HTTP API uses that one when a request names this one.
@@ -98,7 +100,7 @@ func checkOption(subject string, o rw.Option) error {
 		if !Level(o.Value).isValid() {
 			return rw.Errorf(rw.InvalidConfig, "Invalid compatibility level %.64q; it must be NONE, BACKWARD, FORWARD or FULL, or one of the last three with _TRANSITIVE", o.Value)
 		}
-	case OptionNormalize, OptionValidateFields, OptionValidateNew:
+	case OptionNormalize, OptionValidateFields, OptionValidateNew, OptionExplicitMapEntries:
 		if o.Value != "true" && o.Value != "false" {
 			return rw.Errorf(rw.InvalidConfig, "%s must be true or false", o.Name)
 		}

@@ -57,6 +57,9 @@ type Source struct {
 	// Lenient accepts what older registries accepted, such as an invalid Avro default. It is set for
 	// schemas that are already stored or are being imported.
 	Lenient bool
+	// ExplicitMapEntries makes a Protobuf schema's Text declare the entry messages of maps, wherever a nested message
+	// follows one. Confluent's Java client counts only such entries in its message indexes. protoc rejects them.
+	ExplicitMapEntries bool
 	// Memory, if not nil, is charged for parsing; see ParseFactor.
 	Memory *memory.Allowance
 }

@@ -21,6 +21,7 @@ type configBody struct {
 	Normalize           *bool           `json:"normalize,omitempty"`
 	ValidateFields      *bool           `json:"validateFields,omitempty"`
 	ValidateNewSchemas  *bool           `json:"validateNewSchemas,omitempty"`
+	ExplicitMapEntries  *bool           `json:"explicitMapEntries,omitempty"`
 	Alias               *string         `json:"alias,omitempty"`
 	CompatibilityGroup  *string         `json:"compatibilityGroup,omitempty"`
 	DefaultMetadata     json.RawMessage `json:"defaultMetadata,omitempty"`
@@ -38,6 +39,11 @@ func (b configBody) options() (options []rw.Option) {
 			options = append(options, rw.Option{Name: name, Value: *value})
 		}
 	}
+	addBool := func(name string, value *bool) {
+		if value != nil {
+			add(name, new(strconv.FormatBool(*value)))
+		}
+	}
 	addJSON := func(name string, value json.RawMessage) {
 		if value != nil && string(value) != "null" {
 			add(name, new(string(value)))
@@ -51,15 +57,10 @@ func (b configBody) options() (options []rw.Option) {
 	if b.CompatibilityPolicy != nil {
 		add(registry.OptionPolicy, new(strings.ToUpper(*b.CompatibilityPolicy)))
 	}
-	if b.Normalize != nil {
-		add(registry.OptionNormalize, new(strconv.FormatBool(*b.Normalize)))
-	}
-	if b.ValidateFields != nil {
-		add(registry.OptionValidateFields, new(strconv.FormatBool(*b.ValidateFields)))
-	}
-	if b.ValidateNewSchemas != nil {
-		add(registry.OptionValidateNew, new(strconv.FormatBool(*b.ValidateNewSchemas)))
-	}
+	addBool(registry.OptionNormalize, b.Normalize)
+	addBool(registry.OptionValidateFields, b.ValidateFields)
+	addBool(registry.OptionValidateNew, b.ValidateNewSchemas)
+	addBool(registry.OptionExplicitMapEntries, b.ExplicitMapEntries)
 	add(registry.OptionAlias, b.Alias)
 	add(registry.OptionGroup, b.CompatibilityGroup)
 	addJSON(registry.OptionDefaultMetadata, b.DefaultMetadata)
@@ -82,6 +83,9 @@ func configOf(level registry.Level, option func(name string) string) configBody 
 	}
 	if value := option(registry.OptionValidateNew); value != "" {
 		b.ValidateNewSchemas = new(value == "true")
+	}
+	if value := option(registry.OptionExplicitMapEntries); value != "" {
+		b.ExplicitMapEntries = new(value == "true")
 	}
 	if value := option(registry.OptionPolicy); value != "" {
 		b.CompatibilityPolicy = &value

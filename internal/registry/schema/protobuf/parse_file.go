@@ -108,11 +108,7 @@ func (l *loader) parseText(name, text string) (unlinkedFile, error) {
 		return unlinkedFile{}, err
 	}
 	entries := map[ast.Node]bool{}
-	for _, declaration := range tree.Decls {
-		if message, ok := declaration.(*ast.MessageNode); ok {
-			removeMapEntryOptions(message, entries)
-		}
-	}
+	removeMapEntryOptions(tree, entries)
 	result, err := parser.ResultFromAST(tree, true, handler)
 	if err != nil {
 		return unlinkedFile{}, err
@@ -122,15 +118,15 @@ func (l *loader) parseText(name, text string) (unlinkedFile, error) {
 	return file, nil
 }
 
-// removeMapEntryOptions removes "option map_entry = true" from a message and those nested in it, and adds the messages
-// that had the option to entries.
-func removeMapEntryOptions(message *ast.MessageNode, entries map[ast.Node]bool) {
-	if slices.ContainsFunc(message.Decls, isMapEntryOption) {
+// removeMapEntryOptions removes "option map_entry = true" from the messages in a syntax tree, and adds those that had
+// the option to entries.
+func removeMapEntryOptions(node ast.CompositeNode, entries map[ast.Node]bool) {
+	if message, ok := node.(*ast.MessageNode); ok && slices.ContainsFunc(message.Decls, isMapEntryOption) {
 		entries[message] = true
 		message.Decls = slices.DeleteFunc(message.Decls, isMapEntryOption)
 	}
-	for _, declaration := range message.Decls {
-		if nested, ok := declaration.(*ast.MessageNode); ok {
+	for _, child := range node.Children() {
+		if nested, ok := child.(ast.CompositeNode); ok {
 			removeMapEntryOptions(nested, entries)
 		}
 	}

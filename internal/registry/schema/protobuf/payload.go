@@ -2,11 +2,9 @@ package protobuf
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -18,9 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
 )
 
-// This file converts between JSON and payloads in Confluent's format. A schema may define several message types, so a
-// payload starts with the message indexes, which select one: [1, 0] is the first type nested in the file's second.
-// The encoded message follows.
+// This file converts between JSON and payloads in Confluent's format: the message indexes, and the encoded message.
 
 // Encode converts a value in Protobuf's JSON form to a payload. message names its type, with or without the package,
 // or is empty for the schema's first type.
@@ -42,13 +38,14 @@ func (s *Schema) Encode(value []byte, message string) (_ []byte, err error) {
 	if err := decoder.Unmarshal(value, decoded); err != nil {
 		return nil, mismatch(err)
 	}
-	payload, err := proto.MarshalOptions{AllowPartial: true, Deterministic: true}.MarshalAppend(encodeIndexes(descriptor), decoded)
+	indexes := encodeIndexes(descriptor)
+	payload, err := proto.MarshalOptions{AllowPartial: true, Deterministic: true}.MarshalAppend(indexes, decoded)
 	if err != nil {
 		return nil, mismatch(err)
 	}
-	// Validate names a missing required field, and counts depth as Decode does.
-	if err := s.Validate(payload); err != nil {
-		return nil, err
+	// The scanner names a missing required field, and counts depth as Decode does.
+	if err := (scanner{types: s.types}).message(descriptor, payload[len(indexes):], 1); err != nil {
+		return nil, mismatch(err)
 	}
 	return payload, nil
 }
@@ -141,47 +138,4 @@ func (s *Schema) messageByName(name string) (protoreflect.MessageDescriptor, err
 		}
 	}
 	return nil, mismatch(fmt.Errorf("the schema has no message %q; its first is %s", name, s.file.Messages().Get(0).FullName()))
-}
-
-// encodeIndexes returns the path to a message as zigzag varints: its length, and then the position
-// at each level. A length of 0 stands for the first message of the file.
-func encodeIndexes(message protoreflect.MessageDescriptor) []byte {
-	var path []int
-	for d := protoreflect.Descriptor(message); d.Parent() != nil; d = d.Parent() {
-		path = append(path, d.Index())
-	}
-	if len(path) == 1 && path[0] == 0 {
-		return []byte{0}
-	}
-	out := binary.AppendVarint(nil, int64(len(path)))
-	for _, index := range slices.Backward(path) {
-		out = binary.AppendVarint(out, int64(index))
-	}
-	return out
-}
-
-func (s *Schema) decodeIndexes(payload []byte) (message protoreflect.MessageDescriptor, body []byte, err error) {
-	length, n := binary.Varint(payload)
-	if n <= 0 || length < 0 {
-		return nil, nil, errors.New("the payload does not start with message indexes")
-	}
-	body = payload[n:]
-	candidates := s.file.Messages()
-	if candidates.Len() == 0 {
-		return nil, nil, errors.New("the schema has no message")
-	}
-	message = candidates.Get(0)
-	for level := range length {
-		index, n := binary.Varint(body)
-		if n <= 0 {
-			return nil, nil, errors.New("the message indexes are truncated")
-		}
-		if index < 0 || index >= int64(candidates.Len()) {
-			return nil, nil, fmt.Errorf("the schema has no message with index %d at level %d", index, level+1)
-		}
-		body = body[n:]
-		message = candidates.Get(int(index))
-		candidates = message.Messages()
-	}
-	return message, body, nil
 }

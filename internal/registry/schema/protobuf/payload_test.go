@@ -196,3 +196,36 @@ func FuzzPayload(f *testing.F) {
 		}
 	})
 }
+
+func TestBothNumberings(t *testing.T) {
+	s := mustParse(t, proto3+`message Order {
+		map<string, string> tags = 1;
+		message Paid { string card = 1; message Fee { int32 cents = 1; } }
+		message Refunded { string reason = 1; bool partly = 2; }
+		message Lost { int32 days = 1; }
+	}`)
+	for _, test := range []struct{ name, payload, want string }{
+		{"index of the entry", "\x04\x00\x00\x0a\x01a", `{"card":"a"}`},
+		{"below the entry", "\x06\x00\x00\x00\x08\x05", `{"cents":5}`},
+		{"both types fit", "\x04\x00\x02\x0a\x01a", `{"card":"a"}`},
+		{"field unknown to both", "\x04\x00\x02\x0a\x01a\x18\x01", `{"card":"a"}`},
+		{"field unknown to one", "\x04\x00\x02\x0a\x01a\x10\x01", `{"reason":"a","partly":true}`},
+		{"other wire type", "\x04\x00\x04\x08\x05", `{"days":5}`},
+		{"last counted index", "\x04\x00\x06\x08\x05", `{"days":5}`},
+		{"neither type fits", "\x04\x00\x02\x08\x05", ""},
+	} {
+		if got, err := s.Decode([]byte(test.payload), 100); string(got) != test.want {
+			t.Errorf("%s: got %s, %v; want %s", test.name, got, err, test.want)
+		}
+		if err := s.Validate([]byte(test.payload)); (err == nil) != (test.want != "") {
+			t.Errorf("%s: Validate returned %v", test.name, err)
+		}
+	}
+}
+
+func TestEncodeChecksTheNamedType(t *testing.T) {
+	s := mustParse(t, proto2+`message M { map<bool, bool> m = 1; message A { required bool a = 1; } message B {} }`)
+	if _, err := s.Encode([]byte(`{}`), "M.A"); !errors.Is(err, schema.ErrMismatch) {
+		t.Errorf("got %v for a message without its required field", err)
+	}
+}

@@ -17,17 +17,17 @@ import (
 // printer writes a compiled schema as the text of a .proto file. The registry identifies schemas by that text, so a
 // change to the output makes clients register their schemas again as new versions.
 type printer struct {
-	schema    *Schema
-	names     symbolTable
-	normalize bool // sort the declarations whose order has no meaning
-	out       strings.Builder
-	indent    int
+	schema          *Schema
+	names           symbolTable
+	normalize       bool // sort the declarations whose order has no meaning
+	explicitEntries bool // see schema.Source.ExplicitMapEntries
+	out             strings.Builder
+	indent          int
 	// err is the first error. Nothing is written after it.
 	err error
 }
 
-func format(s *Schema, names symbolTable, normalize bool) (string, error) {
-	p := &printer{schema: s, names: names, normalize: normalize}
+func format(p *printer) (string, error) {
 	p.file()
 	return p.out.String(), p.err
 }
@@ -134,7 +134,7 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 	declaredBy := map[protoreflect.FullName]protoreflect.FieldDescriptor{}
 	hasGroup := false
 	for _, field := range slices.Concat(fields, extensions) {
-		if declaresMessage(field) {
+		if p.declaresMessage(field) {
 			declaredBy[field.Message().FullName()] = field
 			hasGroup = hasGroup || isGroup(field)
 		}
@@ -150,7 +150,7 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 	// that are already written but that the loop has not passed.
 	covered := 0
 	for _, message := range elements(parent.Messages()) {
-		for len(fields) > 0 && countDeclared(firstDeclaration(fields)) == 0 {
+		for len(fields) > 0 && p.countDeclared(firstDeclaration(fields)) == 0 {
 			fields = p.writeFirstField(fields)
 		}
 		field := declaredBy[message.FullName()]
@@ -160,12 +160,12 @@ func (p *printer) members(parent container, fields []protoreflect.FieldDescripto
 			continue
 		}
 		for covered == 0 && field.IsExtension() && len(extensions) > 0 {
-			covered = countDeclared(extensions[:1])
+			covered = p.countDeclared(extensions[:1])
 			p.extension(extensions[0])
 			extensions = extensions[1:]
 		}
 		if covered == 0 && len(fields) > 0 {
-			covered = countDeclared(firstDeclaration(fields))
+			covered = p.countDeclared(firstDeclaration(fields))
 			fields = p.writeFirstField(fields)
 		}
 		covered--
@@ -203,15 +203,21 @@ func isGroup(field protoreflect.FieldDescriptor) bool {
 	return field.Kind() == protoreflect.GroupKind && field.Syntax() == protoreflect.Proto2
 }
 
-func declaresMessage(field protoreflect.FieldDescriptor) bool {
-	return field.IsMap() || isGroup(field)
+// writesAsMap is false for a map that is written as a repeated field and an entry message.
+func (p *printer) writesAsMap(field protoreflect.FieldDescriptor) bool {
+	isExplicit := p.explicitEntries && p.schema.renumbered[field.Parent()] != nil
+	return field.IsMap() && !isExplicit
+}
+
+func (p *printer) declaresMessage(field protoreflect.FieldDescriptor) bool {
+	return p.writesAsMap(field) || isGroup(field)
 }
 
 // countDeclared returns the number of messages that the fields declare implicitly.
-func countDeclared(fields []protoreflect.FieldDescriptor) int {
+func (p *printer) countDeclared(fields []protoreflect.FieldDescriptor) int {
 	count := 0
 	for _, field := range fields {
-		if declaresMessage(field) {
+		if p.declaresMessage(field) {
 			count++
 		}
 	}
@@ -282,7 +288,7 @@ func (p *printer) field(field protoreflect.FieldDescriptor) {
 	}
 	suffix := bracketed(append(options, p.options(field.Options(), field.FullName().Parent())...))
 	switch {
-	case field.IsMap():
+	case p.writesAsMap(field):
 		key, value := p.fieldType(field.MapKey()), p.fieldType(field.MapValue())
 		p.line("map<%s, %s> %s = %d%s;", key, value, field.Name(), field.Number(), suffix)
 	case isGroup(field):
@@ -295,7 +301,7 @@ func (p *printer) field(field protoreflect.FieldDescriptor) {
 
 func label(field protoreflect.FieldDescriptor) string {
 	switch {
-	case field.IsList():
+	case field.Cardinality() == protoreflect.Repeated:
 		return "repeated "
 	case field.Syntax() == protoreflect.Proto2 && realOneof(field) == nil:
 		return field.Cardinality().String() + " "

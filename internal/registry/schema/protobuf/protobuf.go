@@ -30,6 +30,8 @@ type Schema struct {
 	normalized string
 	serialized string
 	memory     *memory.Allowance
+	// renumbered maps each message in which a nested message follows a map to its nested messages without the map entries.
+	renumbered map[protoreflect.Descriptor]messageList
 }
 
 // Parse parses the text of a .proto file, or a FileDescriptorProto in base64. It returns a *Schema.
@@ -84,12 +86,14 @@ func build(source schema.Source) (*Schema, error) {
 		return nil, err
 	}
 	s := &Schema{file: root.file, descriptor: root.descriptor, types: dynamicpb.NewTypes(l.files)}
+	s.renumbered = map[protoreflect.Descriptor]messageList{}
+	s.findRenumbered(elements(s.file.Messages()))
 	names := newSymbolTable(l.files)
-	s.text, err = format(s, names, false)
+	s.text, err = format(&printer{schema: s, names: names, explicitEntries: source.ExplicitMapEntries})
 	if err != nil {
 		return nil, err
 	}
-	s.normalized, err = format(s, names, true)
+	s.normalized, err = format(&printer{schema: s, names: names, normalize: true})
 	if err != nil {
 		return nil, err
 	}

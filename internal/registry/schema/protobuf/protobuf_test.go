@@ -303,3 +303,30 @@ func BenchmarkParse(b *testing.B) {
 		})
 	}
 }
+
+func TestExplicitMapEntries(t *testing.T) {
+	const shifted = `map<string, M> m = 1; message N {}`
+	for text, want := range map[string]int{
+		proto3 + `message M { message N {} map<bool, bool> m = 1; }`:                                    0,
+		proto3 + `message M { ` + shifted + ` map<bool, bool> last = 2; }`:                              2,
+		proto2 + `message M { oneof o { group G = 1 { ` + shifted + ` } } }`:                            1,
+		proto2 + `message M { map<bool, bool> m = 1; optional group G = 2 {} }`:                         1,
+		`edition = "2023"; option features.message_encoding = DELIMITED; message M { ` + shifted + ` }`: 1,
+	} {
+		explicit, err := parse(schema.Source{Text: text, ExplicitMapEntries: true})
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+			continue
+		}
+		if got := strings.Count(explicit.Text(), "option map_entry = true;"); got != want {
+			t.Errorf("got %d entries, want %d:\n%s", got, want, explicit.Text())
+		}
+		plain := mustParse(t, text)
+		if mustParse(t, explicit.Text()).Serialized() != plain.Serialized() {
+			t.Errorf("%s has another descriptor as:\n%s", text, explicit.Text())
+		}
+		if explicit.NormalizedText() != plain.NormalizedText() {
+			t.Errorf("%s is normalized as:\n%s", text, explicit.NormalizedText())
+		}
+	}
+}

@@ -20,6 +20,8 @@ type scanner struct {
 	// cost adds up the work of converting the message to JSON, and its methods fail once that exceeds a limit. If the
 	// message is only validated, cost is nil and they do nothing.
 	cost *decodeCost
+	// hasUnknown, if not nil, is set at a field that its message does not declare.
+	hasUnknown *bool
 }
 
 // message checks a message that fills data.
@@ -48,6 +50,9 @@ func (s scanner) fields(descriptor protoreflect.MessageDescriptor, data []byte, 
 			break
 		}
 		field := s.findField(descriptor, number)
+		if field == nil && s.hasUnknown != nil {
+			*s.hasUnknown = true
+		}
 		if field != nil && !acceptsWireType(field, wireType) {
 			return nil, fmt.Errorf("field %s is %s, but has wire type %d", localName(field), describeType(field), wireType)
 		}

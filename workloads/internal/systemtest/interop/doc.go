@@ -64,4 +64,8 @@
 // its GUID in a header. The mode read prints the first NUMBER records of each topic:
 //
 //	TOPIC JSON
+//
+// testdata/samples.py and testdata/samples.mjs take REGISTRY, and read one sample (see
+// generated_schemas_test.go) per line as JSON. For a sample without a record they print
+// its serialized value in base64. Otherwise they fail unless the record has that value.
 package interop
