@@ -2,7 +2,7 @@ package partition
 
 // DescribeProducers (key 61), version 0.
 //
-//   - The leader lists the producers that it knows (KIP-664), with their epoch, last
+//   - Any replica lists the producers that it knows (KIP-664), with their epoch, last
 //     sequence, open transaction and time of the last write. A write that was
 //     replayed from the journal has the time of the recovery.
 //   - A repeated partition is INVALID_REQUEST.
@@ -38,7 +38,7 @@ func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, o
 		for _, index := range requested.Partitions {
 			respPartition := kmsg.NewDescribeProducersResponseTopicPartition()
 			respPartition.Partition = index
-			p, err := t.catalog.FindActiveLeader(requested.Topic, index, record.NoEpoch)
+			p, err := t.catalog.Find(requested.Topic, index)
 			err = cmp.Or(metadata.ValidateTopicName(requested.Topic), err)
 			if err == nil && seen[p] {
 				err = errDuplicatePartition

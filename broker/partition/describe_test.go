@@ -105,3 +105,18 @@ func TestDescribeLogDirs(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerDescribesProducers(t *testing.T) {
+	l := newStreamLink(t, "1,2")
+	l.do("produce acks=1 id=7")
+	if !l.catchUp() {
+		t.Fatal("the follower did not catch up")
+	}
+	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
+	var out Out
+	l.follower.table.DescribeProducers(wire.Caller{}, &wire.Request{Body: req, Peer: wire.NoPeer}, l.at, &out)
+	got := reply(t, &out, kmsg.NewPtrDescribeProducersResponse()).Topics[0].Partitions[0]
+	if len(got.ActiveProducers) != 1 || got.ActiveProducers[0].ProducerID != 7 {
+		t.Errorf("got %+v, want producer 7", got)
+	}
+}

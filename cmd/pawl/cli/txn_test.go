@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -174,4 +175,24 @@ func TestTxnAbortNeedsEveryCoordinator(t *testing.T) {
 		return nil
 	})
 	p.refused(ExitFailure, "offline or moving", "txn", "abort", "--topic", "orders", "--partition", "0", "--start-offset", "12")
+}
+
+func TestTransactionOnLaggingFollowerIsNotHanging(t *testing.T) {
+	c, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	// The leader loses its partition during the command, and then never receives the transaction's marker.
+	deposed := c.LeaderFor("orders", 0)
+	c.ControlKey(kmsg.DescribeProducers.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		if c.CurrentNode() != deposed {
+			return nil, nil, false
+		}
+		return untrackedProducer(req, 12), c.MoveTopicPartition("orders", 0, 1-deposed), true
+	})
+	if out := (pawl{t, c.ListenAddrs()[0]}).ok("", "txn", "find-hanging"); out != "no hanging transactions\n" {
+		t.Errorf("printed %q", out)
+	}
 }

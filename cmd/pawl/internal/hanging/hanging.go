@@ -50,9 +50,35 @@ func Find(ctx context.Context, client *kgo.Client, partitions kadm.TopicsSet) ([
 		}
 	}
 	after, err := openTransactions(ctx, admin, partitions)
-	return slices.DeleteFunc(after, func(p kadm.DescribedProducer) bool {
+	if err != nil {
+		return nil, err
+	}
+	found := slices.DeleteFunc(after, func(p kadm.DescribedProducer) bool {
 		return !untracked[txnKey{p.Topic, p.Partition, p.CurrentTxnStartOffset}]
-	}), err
+	})
+	for _, p := range found {
+		if err := confirmLeader(ctx, client, p); err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// confirmLeader fails unless the broker that described p leads its partition. A follower describes its producers too,
+// but may lack a transaction's marker.
+func confirmLeader(ctx context.Context, client *kgo.Client, p kadm.DescribedProducer) error {
+	partitions := []kmsg.OffsetForLeaderEpochRequestTopicPartition{{Partition: p.Partition, CurrentLeaderEpoch: -1}}
+	req := kmsg.OffsetForLeaderEpochRequest{ReplicaID: -1, Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.Topic, Partitions: partitions}}}
+	resp, err := req.RequestWith(ctx, client.Broker(int(p.Leader)))
+	if err != nil {
+		return err
+	}
+	for _, topic := range resp.Topics {
+		if len(topic.Partitions) == 1 && topic.Partitions[0].ErrorCode == kerr.NotLeaderForPartition.Code {
+			return fmt.Errorf("describe the producers of %s/%d: %w", p.Topic, p.Partition, kerr.NotLeaderForPartition)
+		}
+	}
+	return nil
 }
 
 // Abort writes an abort marker for a transaction that Find returned.

@@ -40,6 +40,9 @@ func TestTransactionTools(t *testing.T) {
 	expect(kafka("describe --transactional-id billing"), `Ongoing 600000 \d+ \d+ orders-\d,orders-\d`)
 	expect(kafka("describe-producers --topic orders --partition 0"), `\d{13} 1\b`)
 	expect(kafka("find-hanging --topic orders --max-transaction-timeout 0"), `Duration\(min\)$`)
+	for _, node := range []string{"1", "2", "3"} { // each follows some partition
+		expect(kafka("find-hanging --max-transaction-timeout 0 --broker-id "+node), `Duration\(min\)$`)
+	}
 	expect(pawl("txn list --state Ongoing"), `billing Ongoing .* shipping Ongoing`)
 	expect(pawl("txn describe billing"), `state Ongoing .* orders/0 partition orders/1`)
 	expect(pawl("txn find-hanging"), `^no hanging`)
