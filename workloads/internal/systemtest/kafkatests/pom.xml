@@ -37,6 +37,10 @@
       <version>${kafka}</version><classifier>test</classifier>
     </dependency>
     <dependency>
+      <groupId>org.apache.kafka</groupId><artifactId>kafka-storage</artifactId>
+      <version>${kafka}</version><classifier>test</classifier>
+    </dependency>
+    <dependency>
       <groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId>
       <version>${kafka}</version><classifier>test</classifier>
     </dependency>

@@ -22,6 +22,9 @@ public final class Catalog {
     private static final Pattern HARNESS =
         Pattern.compile(".*/(QuorumTestHarness|KafkaClusterTestKit|Embedded(Kafka|Connect)\\w*)");
 
+    /** Of the storage module only the transaction suite runs. Its other cluster tests are of Kafka's plugins and files. */
+    private static final Pattern STORAGE_TESTS = Pattern.compile(".*/Transactions(?!WithTieredStore)\\w*Test.class");
+
     private Catalog() {}
 
     public static void main(String[] jars) throws Exception {
@@ -29,7 +32,8 @@ public final class Catalog {
         for (String path : jars) {
             try (var jar = new JarFile(path)) {
                 for (JarEntry entry : Collections.list(jar.entries())) {
-                    if (entry.getName().endsWith("Test.class")) {
+                    String name = entry.getName();
+                    if (path.contains("/kafka-storage-") ? STORAGE_TESTS.matcher(name).matches() : name.endsWith("Test.class")) {
                         addMethods(ClassPool.getDefault().makeClassIfNew(jar.getInputStream(entry)), methods);
                     }
                 }
