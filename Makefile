@@ -164,12 +164,13 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
-		"conformance REQUESTS=$(CI_REQUESTS)" kafka-tests-sample test-kerberos monitoring test-outages test-containers-short \
+		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring test-outages test-containers-short \
 		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
 		test-sim test-seeds test-incidents test-sequences test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
+		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
 		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents vet-platforms apidiff test-mutants test-lab demo
 	@$(STEPS) compare-cpu
@@ -369,6 +370,10 @@ test-chaos: build ## lint and run the examples of pawl chaos from a copy outside
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
 	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
+.PHONY: test-serializers
+test-serializers: ## round trips of generated schemas between Confluent's serializers and pawl (needs Python and npm; SEED=1)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
+
 test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
 	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./systemtest/tiering $(S3))
@@ -389,8 +394,8 @@ bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
 	micromamba create --yes --quiet --prefix $(CURDIR)/bin/seaweedfs --override-channels --channel conda-forge seaweedfs=4.18
 
-conformance: ## compare responses with Apache Kafka's, with and without an authorizer (needs a JDK and Maven; REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
-	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+conformance: ## compare responses with Apache Kafka's, with and without an authorizer, and on three nodes (needs a JDK and Maven; CONFIGS=secured,default,three-nodes, REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
+	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
 .PHONY: kafka-tests kafka-tests-sample
 KAFKA_TESTS = workloads/internal/systemtest/kafkatests

@@ -23,7 +23,7 @@ const fullConformanceRun = 100_000
 var (
 	conformanceRequests = flag.Int("conformance.requests", 10_000, "number of requests to compare in each configuration")
 	conformanceSeed     = flag.Uint64("conformance.seed", 1, "seed of the run")
-	conformanceConfig   = flag.String("conformance.config", "", "the one configuration to compare: secured or default")
+	conformanceConfig   = flag.String("conformance.config", "", "comma-separated configurations to compare: secured, default or three-nodes")
 	conformanceOnly     = flag.String("conformance.only", "", "comma-separated suites to run, or one sequence as suite/seed")
 	conformanceTrace    = flag.Bool("conformance.trace", false, "print every request and response")
 	conformanceKafka    = flag.String("conformance.kafka", "", "listeners of a running Kafka, as -conformance.serve prints them")
@@ -34,10 +34,18 @@ var (
 func TestConformance(t *testing.T) {
 	selected := suites.Configurations
 	if *conformanceConfig != "" {
-		selected = slices.DeleteFunc(slices.Clone(selected), func(c suites.Configuration) bool { return c.Name != *conformanceConfig })
-	}
-	if len(selected) == 0 {
-		t.Fatalf("-conformance.config: there is no configuration %q", *conformanceConfig)
+		selected = nil
+		for name := range strings.SplitSeq(*conformanceConfig, ",") {
+			i := slices.IndexFunc(suites.Configurations, func(c suites.Configuration) bool { return c.Name == name })
+			if i < 0 {
+				t.Fatalf("-conformance.config: there is no configuration %q", name)
+			}
+			selected = append(selected, suites.Configurations[i])
+		}
+	} else if *conformanceOnly != "" { // these suites need one node or three
+		name, _, _ := strings.Cut(strings.Split(*conformanceOnly, ",")[0], "/")
+		threeNodes := slices.ContainsFunc(suites.All, func(s differential.Suite) bool { return s.Name == name && s.ThreeNodes })
+		selected = slices.DeleteFunc(slices.Clone(selected), func(c suites.Configuration) bool { return c.ThreeNodes != threeNodes })
 	}
 	if *conformanceServe || *conformanceKafka != "" { // a running Kafka has one configuration
 		selected = selected[:1]
@@ -50,8 +58,10 @@ func TestConformance(t *testing.T) {
 func compareWithKafka(t *testing.T, c suites.Configuration) {
 	kafka := strings.Split(*conformanceKafka, ",")
 	if *conformanceKafka == "" {
-		kafka = conformanceListeners(t, c)
-		startKafka(t, append([]string{"-Xmx1g"}, quickJVM...), kafka, slices.Concat(c.Settings, suites.KafkaSettings)...)
+		jars := fetchJars(t, "testdata/kafka")
+		kafka = startConformanceNodes(t, c, suites.KafkaSettings, func(listeners []string, config string) {
+			startKafkaNode(t, jars, append([]string{"-Xmx1g"}, quickJVM...), listeners, config)
+		})
 	}
 	if *conformanceServe {
 		fmt.Printf("-conformance.config=%s -conformance.kafka=%s\n", c.Name, strings.Join(kafka, ","))
@@ -60,8 +70,7 @@ func compareWithKafka(t *testing.T, c suites.Configuration) {
 		<-interrupted.Done()
 		return
 	}
-	pawl := conformanceListeners(t, c)
-	startPawl(t, pawl, c.Settings...)
+	pawl := startConformanceNodes(t, c, nil, func(_ []string, config string) { startPawlNode(t, config) })
 
 	config := differential.Config{
 		Kafka: addressesByName(kafka), Pawl: addressesByName(pawl), Suites: suites.All,
@@ -88,9 +97,24 @@ func compareWithKafka(t *testing.T, c suites.Configuration) {
 	}
 }
 
-func conformanceListeners(t *testing.T, c suites.Configuration) (listeners []string) {
+// startConformanceNodes calls start with the properties file of each node of one cluster, and returns their listeners.
+func startConformanceNodes(t *testing.T, c suites.Configuration, extra []string, start func(listeners []string, config string)) (listeners []string) {
 	for _, name := range c.Listeners {
 		listeners = append(listeners, name+"://"+testcluster.FreeAddress(t))
+	}
+	controller, settings := testcluster.FreeAddress(t), slices.Concat(c.Settings, extra)
+	start(listeners, controllerProperties(t, controller, listeners, settings))
+	if !c.ThreeNodes {
+		return listeners
+	}
+	for i, name := range []string{differential.Node2, differential.Node3} {
+		addr := testcluster.FreeAddress(t)
+		listener := differential.Plaintext + "://" + addr
+		start([]string{listener}, writeProperties(t, append([]string{
+			"process.roles=broker", fmt.Sprint("node.id=", i+2), "log.dirs=" + t.TempDir(), "listeners=" + listener,
+			"controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + controller,
+		}, settings...)...))
+		listeners = append(listeners, name+"://"+addr)
 	}
 	return listeners
 }

@@ -33,7 +33,11 @@ func writeProperties(t *testing.T, lines ...string) string {
 // serverProperties writes the configuration of a single node, which both Kafka and
 // pawl accept. Each listener is NAME://host:port; one named CONTROLLER is added.
 func serverProperties(t *testing.T, listeners, settings []string) string {
-	controller := testcluster.FreeAddress(t)
+	return controllerProperties(t, testcluster.FreeAddress(t), listeners, settings)
+}
+
+// controllerProperties is serverProperties with the address of the CONTROLLER listener.
+func controllerProperties(t *testing.T, controller string, listeners, settings []string) string {
 	return writeProperties(t, append([]string{
 		"process.roles=broker,controller", "node.id=1", "log.dirs=" + t.TempDir(),
 		"listeners=" + strings.Join(listeners, ",") + ",CONTROLLER://" + controller,
@@ -45,7 +49,11 @@ func serverProperties(t *testing.T, listeners, settings []string) string {
 // startKafka runs one Apache Kafka node until the test ends.
 func startKafka(t *testing.T, jvm, listeners []string, settings ...string) *child {
 	t.Helper()
-	jars, config := fetchJars(t, "testdata/kafka"), serverProperties(t, listeners, settings)
+	return startKafkaNode(t, fetchJars(t, "testdata/kafka"), jvm, listeners, serverProperties(t, listeners, settings))
+}
+
+func startKafkaNode(t *testing.T, jars string, jvm, listeners []string, config string) *child {
+	t.Helper()
 	format := java(jars, "kafka.tools.StorageTool", "format", "--cluster-id", "cGF3bC1iZW5jaC1rYWZrYQ", "--config", config)
 	command{args: format}.output(t)
 	kafka := startProcess(t, exec.Command("java", slices.Concat(jvm, []string{"-cp", jars, "kafka.Kafka", config})...))
@@ -65,7 +73,12 @@ func startKafka(t *testing.T, jvm, listeners []string, settings ...string) *chil
 // startPawl runs one pawl node with the configuration that startKafka would use.
 func startPawl(t *testing.T, listeners []string, settings ...string) *child {
 	t.Helper()
-	pawl := startProcess(t, exec.Command(binary, "serve", "--http=", "--config", serverProperties(t, listeners, settings)))
+	return startPawlNode(t, serverProperties(t, listeners, settings))
+}
+
+func startPawlNode(t *testing.T, config string) *child {
+	t.Helper()
+	pawl := startProcess(t, exec.Command(binary, "serve", "--http=", "--config", config))
 	check(t, pawl.ready())
 	return pawl
 }

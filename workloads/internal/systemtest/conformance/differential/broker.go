@@ -19,6 +19,12 @@ const (
 	SASL      = "SASL"
 )
 
+// Node2 and Node3 stand for the listeners of a cluster's other nodes. Node 1 is its controller and every coordinator.
+const (
+	Node2 = "NODE2"
+	Node3 = "NODE3"
+)
+
 // Broker maps the names of a broker's listeners to their addresses.
 type Broker map[string]string
 
@@ -144,6 +150,27 @@ var changesMetadata = map[kmsg.Key]bool{
 	kmsg.AlterClientQuotas:         true,
 	kmsg.AlterUserSCRAMCredentials: true,
 	kmsg.UpdateFeatures:            true,
+}
+
+// placeCoordinators waits for three nodes, and creates the internal topics with node 1 as their leader and node 2 as
+// their follower.
+func placeCoordinators(c *client) error {
+	err := c.poll(&kmsg.MetadataRequest{Version: 1}, func(resp kmsg.Response) bool {
+		return len(resp.(*kmsg.MetadataResponse).Brokers) == 3
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"__consumer_offsets", "__transaction_state", "__share_group_state"} {
+		req := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{assignedTopic(name, [][]int32{{1, 2}})}}
+		err := c.poll(req, func(resp kmsg.Response) bool {
+			return resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // loadCoordinators makes a broker create its internal topics, and waits until it has loaded them.

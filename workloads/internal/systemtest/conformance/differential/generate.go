@@ -123,7 +123,23 @@ type Topic struct {
 
 // CreateTopic creates the topic s.Name(suffix). Each config is "key=value".
 func (s *Sequence) CreateTopic(suffix string, partitions int32, configs ...string) Topic {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: s.Name(suffix), NumPartitions: partitions, ReplicationFactor: 1}
+	return s.createTopic(kmsg.CreateTopicsRequestTopic{Topic: s.Name(suffix), NumPartitions: partitions, ReplicationFactor: 1}, configs)
+}
+
+// CreateAssignedTopic is like CreateTopic, with the replicas of each partition.
+func (s *Sequence) CreateAssignedTopic(suffix string, replicas [][]int32, configs ...string) Topic {
+	return s.createTopic(assignedTopic(s.Name(suffix), replicas), configs)
+}
+
+func assignedTopic(name string, replicas [][]int32) kmsg.CreateTopicsRequestTopic {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
+	for i, nodes := range replicas {
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: nodes})
+	}
+	return topic
+}
+
+func (s *Sequence) createTopic(topic kmsg.CreateTopicsRequestTopic, configs []string) Topic {
 	for _, config := range configs {
 		key, value, _ := strings.Cut(config, "=")
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
@@ -132,7 +148,7 @@ func (s *Sequence) CreateTopic(suffix string, partitions int32, configs ...strin
 	if !succeeded(kafka) || !succeeded(pawl) {
 		s.Fatalf("creating %s: Kafka %s, pawl %s", Format(topic), Format(kafka), Format(pawl))
 	}
-	id := kafka.(*kmsg.CreateTopicsResponse).Topics[0].TopicID
-	s.symbols.pair("TopicID", id, pawl.(*kmsg.CreateTopicsResponse).Topics[0].TopicID)
-	return Topic{topic.Topic, id, partitions}
+	created := kafka.(*kmsg.CreateTopicsResponse).Topics[0]
+	s.symbols.pair("TopicID", created.TopicID, pawl.(*kmsg.CreateTopicsResponse).Topics[0].TopicID)
+	return Topic{topic.Topic, created.TopicID, created.NumPartitions}
 }

@@ -32,6 +32,8 @@ type Config struct {
 	Trace io.Writer
 }
 
+func (c Config) hasThreeNodes() bool { return c.Kafka[Node3] != "" }
+
 const (
 	concurrentSequences = 8
 	// requestsPerWorker limits the workers of a short run. Each worker finishes its sequence, so many
@@ -57,9 +59,12 @@ type run struct {
 func Run(config Config) (*Report, error) {
 	r := &run{Config: config, id: fmt.Sprintf("cf%06x", rand.N(1<<24)), fields: map[string]Field{}}
 	for _, suite := range r.Suites {
-		r.rules = append(r.rules, suite.Rules...)
-		maps.Copy(r.fields, suite.Fields)
+		if r.hasThreeNodes() || !suite.ThreeNodes {
+			r.rules = append(r.rules, suite.Rules...)
+			maps.Copy(r.fields, suite.Fields)
+		}
 	}
+	r.Suites = slices.DeleteFunc(slices.Clone(r.Suites), func(s Suite) bool { return s.ThreeNodes != r.hasThreeNodes() })
 	// Kafka applies metadata changes asynchronously. The barrier waits for them by writing a client quota and polling
 	// until it appears. The quota's client id has a prefix that no sequence gets, so each takes it for another
 	// sequence's and leaves it out of its comparisons.
@@ -104,6 +109,11 @@ func (r *run) prepare() error {
 	pawl := &client{addr: r.Pawl[Plaintext]}
 	defer pawl.close()
 	for _, c := range []*client{&r.barrier.client, pawl} {
+		if r.hasThreeNodes() {
+			if err := placeCoordinators(c); err != nil {
+				return fmt.Errorf("%s: %w", c.addr, err)
+			}
+		}
 		if err := loadCoordinators(c); err != nil {
 			return fmt.Errorf("%s: %w", c.addr, err)
 		}

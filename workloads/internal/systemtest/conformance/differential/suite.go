@@ -26,6 +26,8 @@ type Suite struct {
 	// Serial runs one sequence at a time. A suite needs it to change state that is not
 	// named by [Sequence.Name], and must then restore that state with [Sequence.Cleanup].
 	Serial bool
+	// ThreeNodes runs the suite on clusters of three nodes, instead of single nodes.
+	ThreeNodes bool
 	// Run sends one sequence, typically of 20 to 200 requests.
 	Run func(*Sequence)
 	// Rules are the known differences of the suite's APIs. They apply in every suite.

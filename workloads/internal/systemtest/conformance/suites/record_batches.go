@@ -45,8 +45,10 @@ func normalizeTimestamp(value any) any {
 
 // createLog creates a topic that Kafka neither expires nor rolls, whatever its timestamps.
 func createLog(s *d.Sequence, suffix string, partitions int32, configs ...string) d.Topic {
-	return s.CreateTopic(suffix, partitions, append(configs, "retention.ms=-1", fmt.Sprint("segment.ms=", int64(math.MaxInt64)))...)
+	return s.CreateTopic(suffix, partitions, append(configs, timelessLog...)...)
 }
+
+var timelessLog = []string{"retention.ms=-1", fmt.Sprint("segment.ms=", int64(math.MaxInt64))}
 
 // randomTopicOrMissing returns one of the topics or, sometimes, one that does not exist.
 func randomTopicOrMissing(s *d.Sequence, topics []d.Topic) d.Topic {

@@ -43,7 +43,7 @@ var All []differential.Suite
 
 func register(suite differential.Suite) { All = append(All, suite) }
 
-// nodeID is the id of the only node of each cluster.
+// nodeID is the id of the first, and usually only, node of each cluster.
 const nodeID = 1
 
 // The user that the SASL listener accepts with PLAIN.
@@ -59,6 +59,8 @@ type Configuration struct {
 	Settings  []string
 	// Exhaustive says that a full run must trigger every rule and use every advertised version.
 	Exhaustive bool
+	// ThreeNodes adds two brokers to each node, and selects the suites that need them.
+	ThreeNodes bool
 }
 
 // Configurations are compared one after another.
@@ -70,7 +72,16 @@ var Configurations = []Configuration{
 		Exhaustive: true,
 	},
 	{Name: "default", Listeners: []string{differential.Plaintext}, Settings: slices.Concat(coordinatorSettings, shareSettings)},
+	{
+		Name:       "three-nodes",
+		Listeners:  []string{differential.Plaintext},
+		Settings:   slices.Concat(coordinatorSettings, shareSettings, replicaSettings),
+		ThreeNodes: true,
+	},
 }
+
+// replicaSettings keep the leaders in place on a busy machine, and let followers start on a new topic soon.
+var replicaSettings = []string{"broker.session.timeout.ms=60000", "replica.fetch.wait.max.ms=100", "replica.fetch.backoff.ms=50"}
 
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
 var coordinatorSettings = []string{
