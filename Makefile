@@ -172,7 +172,7 @@ release-check: build ## the long, rarely failing steps that CI leaves out; run b
 	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
 		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
-		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents vet-platforms apidiff test-mutants test-lab demo
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo
 	@$(STEPS) compare-cpu
 
 .PHONY: test-changed coverage govulncheck
@@ -287,7 +287,7 @@ api-additions: ## list the Go names that were exported since the latest release,
 	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
 
 ##@ Simulation
-.PHONY: check-change demo sim operator exhaust determinism compare zoo mutate maelstrom
+.PHONY: check-change check-decisions demo sim operator exhaust determinism compare zoo mutate maelstrom
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, watch it lose a record, and write the report (BUG names another mutant)
 	@$(if $(filter R-majority,$(BUG)),EXPECT='a committed record was lost') .ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises)
@@ -314,6 +314,11 @@ check-change: ## simulate the code that differs from a commit, and list what no 
 	@$(GO) run ./sim/cli/internal/change/checkchange '$(BASE)' bin/_change
 	$(GO) build -overlay bin/_change/overlay.json -o bin/change.exe ./cmd/pawlsim
 	bin/change.exe aim --seed $(SEED) $(CHANGE) < bin/_change/change.json
+
+# The number of runs is the limit, so that every machine gives the same verdict.
+check-decisions: ## fail on a decision that is new since the latest release, unless a run reaches it or sim/unreached.txt lists it
+	@git diff --quiet $(LATEST_RELEASE) -- broker storage internal/journaldir ':!*.md' ':!*_test.go' && echo "the broker is unchanged" || \
+		$(MAKE) --no-print-directory check-change BASE=$(LATEST_RELEASE) CHANGE="--runs 500 --time 24h --accepted sim/unreached.txt $(CHANGE)"
 
 compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (BASE=HEAD COMPARE="--checks promises")
 	@base=bin/pawlsim-$$(git rev-parse --quiet --short --verify '$(BASE)^{commit}') || { echo 'BASE=$(BASE) is not a commit' >&2; exit 2; }; \

@@ -1,106 +1,181 @@
 package cli
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/sim/cli/internal/change"
+	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
 )
 
-// changeSweep is the second half of make check-change. It runs the default seeds in a build that has counters in the
-// changed code.
+// changeSweep is the second half of make check-change. It simulates a build that has counters in the changed code.
 type changeSweep struct {
-	change   change.Change
-	budget   time.Duration
-	progress *progress
+	budget                 time.Duration // CPU time of each stage
+	maxRuns                int           // of each stage
+	seed                   uint64
+	jobs                   int
+	gapsFile, acceptedFile string
+	progress               *progress
 
-	mu       sync.Mutex
-	nextSeed uint64
-	runs     int
-	spent    time.Duration // CPU time
-	failed   *probe
+	mu      sync.Mutex // also guards the stages
+	change  change.Change
+	failure string // describes a run that has failed
 }
+
+// changeStage is one kind of run.
+type changeStage struct {
+	name string
+	size int
+	// nth returns a run, and the arguments of pawlsim that repeat it.
+	nth func(n uint64) (probe, string)
+
+	runs  int
+	spent time.Duration // CPU time
+}
+
+// recoveryFaults make nodes rebuild their logs, which few of the default seeds do.
+var recoveryFaults = []string{"late-mount", "late-mount,power,read-error", "file-damage,rollback"}
 
 func aimCommand() *cobra.Command {
 	var s changeSweep
-	var jobs int
-	cmd := &cobra.Command{
-		Use: "aim", Hidden: true, Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.budget <= 0 || jobs < 1 {
-				return fmt.Errorf("%w: --time and --jobs must be positive", errUsage)
-			}
-			if err := json.NewDecoder(cmd.InOrStdin()).Decode(&s.change); err != nil {
-				return fmt.Errorf("reading the change: %w", err)
-			}
-			s.progress = newProgress(cmd.ErrOrStderr())
-			var group sync.WaitGroup
-			errs := make([]error, jobs)
-			for i := range jobs {
-				group.Go(func() { errs[i] = s.work() })
-			}
-			group.Wait()
-			s.progress.clear()
-			if err := errors.Join(errs...); err != nil && s.failed == nil {
-				return err
-			}
-			return s.print(cmd.OutOrStdout())
-		},
-	}
-	cmd.Flags().DurationVar(&s.budget, "time", 2*time.Minute, "CPU time after which no run starts")
-	cmd.Flags().Uint64Var(&s.nextSeed, "seed", 1, "first seed")
-	cmd.Flags().IntVar(&jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	cmd := &cobra.Command{Use: "aim", Hidden: true, Args: noArgs, RunE: s.run}
+	f := cmd.Flags()
+	f.DurationVar(&s.budget, "time", 2*time.Minute, "CPU time for each kind of run")
+	f.IntVar(&s.maxRuns, "runs", math.MaxInt, "largest number of runs of each kind")
+	f.Uint64Var(&s.seed, "seed", 1, "first seed")
+	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
+	f.StringVar(&s.gapsFile, "out", "bin/_change/unreached.txt", "file for the list of all unreached code")
+	f.StringVar(&s.acceptedFile, "accepted", "", "fail on an unreached decision unless this file lists its function")
 	return cmd
 }
 
-// work runs seeds in one worker process, until a run has failed or the time is spent.
-func (s *changeSweep) work() error {
+func (s *changeSweep) stages() ([]changeStage, error) {
+	incidents, err := incident.Select(incident.Builtin(), true, nil)
+	return []changeStage{
+		{name: "seeds", size: math.MaxInt, nth: func(n uint64) (probe, string) {
+			return probe{Seed: s.seed + n}, fmt.Sprintf("run --seed %d", s.seed+n)
+		}},
+		{name: "recoveries", size: 200, nth: func(n uint64) (probe, string) {
+			p := probe{Seed: s.seed + n, Faults: recoveryFaults[n%uint64(len(recoveryFaults))]}
+			return p, fmt.Sprintf("run --seed %d --faults %s --force-faults --set %s", p.Seed, p.Faults, withJournalVolume)
+		}},
+		{name: "incidents", size: len(incidents), nth: func(n uint64) (probe, string) {
+			return probe{Seed: s.seed, Scenario: incidents[n].Scenario()}, fmt.Sprintf("incidents --seed %d %s", s.seed, incidents[n].Name())
+		}},
+	}, err
+}
+
+func (s *changeSweep) run(cmd *cobra.Command, _ []string) error {
+	if s.budget <= 0 || s.maxRuns < 1 || s.jobs < 1 {
+		return fmt.Errorf("%w: --time, --runs and --jobs must be positive", errUsage)
+	}
+	if err := json.NewDecoder(cmd.InOrStdin()).Decode(&s.change); err != nil {
+		return fmt.Errorf("reading the change: %w", err)
+	}
+	accepted, err := s.readAccepted()
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", errUsage, s.acceptedFile, err)
+	}
+	stages, err := s.stages()
+	if err != nil {
+		return err
+	}
+	s.progress = newProgress(cmd.ErrOrStderr())
+	var ran []string
+	for _, stage := range stages {
+		var group sync.WaitGroup
+		errs := make([]error, s.jobs)
+		for i := range errs {
+			group.Go(func() { errs[i] = s.work(&stage) })
+		}
+		group.Wait()
+		s.progress.clear()
+		if s.failure != "" {
+			fmt.Fprint(cmd.OutOrStdout(), s.failure)
+			return errRunFailed
+		}
+		if err := errors.Join(errs...); err != nil {
+			return err
+		}
+		ran = append(ran, fmt.Sprintf("%d %s in %.0f CPU seconds", stage.runs, stage.name, stage.spent.Seconds()))
+	}
+	return s.print(cmd.OutOrStdout(), strings.Join(ran, ", "), accepted)
+}
+
+// readAccepted returns nil without --accepted.
+func (s *changeSweep) readAccepted() (change.Accepted, error) {
+	if s.acceptedFile == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(s.acceptedFile)
+	if err != nil {
+		return nil, err
+	}
+	return s.change.ParseAccepted(string(text), os.DirFS("."))
+}
+
+// work does runs of a stage in one worker process, until a run has failed or the stage has reached a limit.
+func (s *changeSweep) work(stage *changeStage) error {
 	worker := probeWorker{binary: os.Args[0]}
 	defer worker.close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.failed == nil && s.spent < s.budget {
-		p := probe{Seed: s.nextSeed, LimitMS: defaultCPULimit.Milliseconds()}
-		s.nextSeed++
+	for s.failure == "" && stage.spent < s.budget && stage.runs < min(stage.size, s.maxRuns) {
+		p, args := stage.nth(uint64(stage.runs))
+		p.LimitMS = defaultCPULimit.Milliseconds()
+		stage.runs++
 		s.mu.Unlock()
 		err := worker.run(&p)
 		s.mu.Lock()
 		if err != nil {
-			return err
+			return fmt.Errorf("%s: %w", args, err)
 		}
-		s.runs++
-		s.spent += time.Duration(p.CPUMS) * time.Millisecond
+		stage.spent += time.Duration(p.CPUMS) * time.Millisecond
 		if p.Check != "" {
-			s.failed = &p
+			s.failure = fmt.Sprintf("FAIL: seed %d, after %.1f CPU seconds of %s\n  check: %s\n  reproduce: %s %s\n",
+				p.Seed, stage.spent.Seconds(), stage.name, p.Check, program(), args)
 			break
 		}
 		s.change.AddRun(p.ReachCounts[1:])
-		s.progress.show("%v of %v", s.spent.Round(time.Second), s.budget)
+		s.progress.show("%d %s in %v", stage.runs, stage.name, stage.spent.Round(time.Second))
 	}
 	return nil
 }
 
-func (s *changeSweep) print(w io.Writer) error {
-	if p := s.failed; p != nil {
-		fmt.Fprintf(w, "FAIL: seed %d, after %.1f CPU seconds\n", p.Seed, s.spent.Seconds())
-		fmt.Fprintf(w, "  check: %s\n  reproduce: %s run --seed %d\n", p.Check, program(), p.Seed)
-		return errRunFailed
+func (s *changeSweep) print(w io.Writer, ran string, accepted change.Accepted) error {
+	var gaps bytes.Buffer
+	reached := s.change.WriteGaps(&gaps)
+	if err := os.WriteFile(s.gapsFile, gaps.Bytes(), 0o666); err != nil {
+		return err
 	}
-	fmt.Fprintf(w, "%d runs in %.1f CPU seconds\n", s.runs, s.spent.Seconds())
-	reached := s.change.WriteGaps(w)
-	if reached == 0 {
-		fmt.Fprintln(w, "untested: no run failed, but none is known to have executed the change")
-		return errRunFailed
+	decisions := slices.DeleteFunc(s.change.UnreachedDecisions(), accepted.Has)
+	decisions.Write(w)
+	fmt.Fprintf(w, "%s\n%s lists all unreached code\n", ran, s.gapsFile)
+	count := fmt.Sprintf("unreached decisions: %d", len(decisions))
+	if accepted != nil {
+		count += " outside " + s.acceptedFile
 	}
-	fmt.Fprintf(w, "ok: no run failed; they reached %d of %d changed statements and outcomes of conditions\n",
-		reached, len(s.change.Points))
-	return nil
+	switch {
+	case accepted != nil && len(decisions) > 0:
+		fmt.Fprintf(w, "untested: make a generator reach each decision above, or list its function; %s\n", count)
+	case accepted == nil && reached == 0:
+		fmt.Fprintf(w, "untested: no run failed, but none is known to have executed the change; %s\n", count)
+	default:
+		fmt.Fprintf(w, "ok: no run failed; they reached %d of %d changed statements and outcomes of conditions; %s\n",
+			reached, len(s.change.Points), count)
+		return nil
+	}
+	return errRunFailed
 }

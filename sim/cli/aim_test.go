@@ -2,22 +2,48 @@ package cli
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// The test binary has no counters, so no run reaches the point.
-func TestChangeThatNoRunReachesIsUntested(t *testing.T) {
-	var out strings.Builder
-	cmd := aimCommand()
-	cmd.SetArgs([]string{"--time", "10ms", "--jobs", "2"})
-	cmd.SetIn(strings.NewReader(`{"Points": [{"Position": "a.go:7"}]}`))
-	cmd.SetOut(&out)
-	cmd.SetErr(&out)
-	if err := cmd.Execute(); !errors.Is(err, errRunFailed) {
-		t.Errorf("got %v, want a failure", err)
-	}
-	if !strings.Contains(out.String(), "a.go:7: not reached\nuntested: ") {
-		t.Errorf("got %s", &out)
+// The test binary has no counters, so no run reaches a point.
+func TestUnreachedChange(t *testing.T) {
+	const points = `{"Points": [{"Position": "a.go:7"}, {"Position": "broker/handover.go:9", "Function": "F"}]}`
+	const decision = "broker/handover.go:9: F: not reached\n1 seeds"
+	for _, c := range []struct {
+		name, accepted, opening, count string
+		err                            error
+	}{
+		{"without a list", "", decision, "1", errRunFailed},
+		{"not listed", "# empty", decision, "1 outside", errRunFailed},
+		{"listed", "broker/handover.go:F .:TestUnreachedChange a reason", "1 seeds", "0 outside", nil},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			gaps, list := filepath.Join(t.TempDir(), "gaps"), ""
+			if c.accepted != "" {
+				list = filepath.Join(t.TempDir(), "list")
+				if err := os.WriteFile(list, []byte(c.accepted), 0o666); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var out strings.Builder
+			cmd := aimCommand()
+			cmd.SilenceUsage, cmd.SilenceErrors = true, true
+			cmd.SetArgs([]string{"--runs=1", "--jobs=2", "--out", gaps, "--accepted", list})
+			cmd.SetIn(strings.NewReader(points))
+			cmd.SetOut(&out)
+			if err := cmd.Execute(); !errors.Is(err, c.err) {
+				t.Errorf("got %v, want %v", err, c.err)
+			}
+			ending := strings.TrimSpace("unreached decisions: "+c.count+" "+list) + "\n"
+			if got := out.String(); !strings.HasPrefix(got, c.opening) || !strings.HasSuffix(got, ending) {
+				t.Errorf("got\n%swant %q first and %q last", got, c.opening, ending)
+			}
+			if text, err := os.ReadFile(gaps); !strings.HasPrefix(string(text), "a.go:7: not reached\n") {
+				t.Errorf("the file has %q: %v", text, err)
+			}
+		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/mutate/lever"
 	"github.com/pawlbroker/pawl/sim/plan"
@@ -32,6 +33,8 @@ import (
 type probe struct {
 	Mutant    int    `json:"mutant"` // mutant number, or 0 for none
 	Seed      uint64 `json:"seed"`
+	Scenario  string `json:"scenario,omitempty"`  // the text of a scenario file, or empty for the seed's default run
+	Faults    string `json:"faults,omitempty"`    // forced, on nodes with journal volumes; empty for those that the seed draws
 	LimitMS   int64  `json:"limit_ms"`            // CPU time limit
 	Check     string `json:"check,omitempty"`     // the check that failed
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
@@ -43,9 +46,27 @@ type probe struct {
 	ReachCounts []byte `json:"asked,omitempty"`
 }
 
+const withJournalVolume = "journal_volume=1"
+
+func (p *probe) plan() (plan.Plan, error) {
+	if p.Scenario == "" {
+		o := runOptions{workload: "all", faults: "all"}
+		if p.Faults != "" {
+			o.faults, o.forceFaults, o.set = p.Faults, true, withJournalVolume
+		}
+		cfg, err := o.config(p.Seed)
+		return plan.Of(p.Seed, cfg), err
+	}
+	s, err := scenariofile.Parse([]byte(p.Scenario))
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	cfg, err := scenarioConfig(s)
+	return plan.Plan{Seed: p.Seed, Config: cfg, Scenario: s}, err
+}
+
 func (p *probe) run() error {
-	o := runOptions{workload: "all", faults: "all"}
-	cfg, err := o.config(p.Seed)
+	planned, err := p.plan()
 	if err != nil {
 		return err
 	}
@@ -53,7 +74,7 @@ func (p *probe) run() error {
 	// resets the first failed assertion (Failed) and the number of times that each mutant was reached (Asked).
 	lever.Set(p.Mutant)
 	start := cpu()
-	r, err := sim.Run(plan.Of(p.Seed, cfg), sim.Options{})
+	r, err := sim.Run(planned, sim.Options{})
 	if err != nil {
 		return err
 	}

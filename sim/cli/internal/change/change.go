@@ -137,10 +137,18 @@ func (c *Change) WriteGaps(w io.Writer) (reached int) {
 		case p.Position == unreached:
 		case p.Condition == "":
 			unreached = p.Position
-			fmt.Fprintf(w, "%s: not reached\n", p.Position)
+			fallthrough
 		default:
-			fmt.Fprintf(w, "%s: never %t: %s\n", p.Position, p.Outcome, p.Condition)
+			fmt.Fprintf(w, "%s: %s\n", p.Position, p.gap())
 		}
 	}
 	return reached
+}
+
+// gap describes a point that no run has reached.
+func (p Point) gap() string {
+	if p.Condition == "" {
+		return "not reached"
+	}
+	return fmt.Sprintf("never %t: %s", p.Outcome, p.Condition)
 }

@@ -69,6 +69,21 @@ func enterRepository(t *testing.T) {
 	run(t, "git", "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "base")
 }
 
+// measure runs the working tree once.
+func measure(t *testing.T) *Change {
+	change, err := Load("HEAD")
+	if err != nil {
+		t.Fatal(err)
+	}
+	overlay, err := zoo.Mutant{Edits: change.Edits}.Overlay(".", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	counts := run(t, "go", "run", "-overlay", overlay, "./cmd/pawlsim")
+	change.AddRun([]byte(counts))
+	return change
+}
+
 func TestGapsOfAChange(t *testing.T) {
 	const constructs = `type flag bool
 	const both = true && false
@@ -100,18 +115,8 @@ core/a.go:17: not reached
 		t.Run(c.name, func(t *testing.T) {
 			enterRepository(t)
 			write(t, "core/"+c.file+".go", strings.Replace(core, c.old, c.new, 1))
-			change, err := Load("HEAD")
-			if err != nil {
-				t.Fatal(err)
-			}
-			overlay, err := zoo.Mutant{Edits: change.Edits}.Overlay(".", t.TempDir())
-			if err != nil {
-				t.Fatal(err)
-			}
-			counts := run(t, "go", "run", "-overlay", overlay, "./cmd/pawlsim")
 			var got strings.Builder
-			change.AddRun([]byte(counts))
-			change.WriteGaps(&got)
+			measure(t).WriteGaps(&got)
 			if got.String() != c.want {
 				t.Errorf("got\n%swant\n%s", &got, c.want)
 			}

@@ -18,8 +18,11 @@ const leverPackage = module + "sim/mutate/lever"
 // Point is a changed statement, or one outcome of a changed condition.
 type Point struct {
 	Position  string // FILE:LINE
+	Function  string // NAME or TYPE.NAME
 	Condition string // empty for a statement
-	Outcome   bool
+	Outcome   bool   // the point of false follows that of true
+	After     string // for a statement, the position of the previous one, or else of its block
+	Returns   bool   // it is a return statement
 	reached   bool
 }
 
@@ -27,11 +30,13 @@ type Point struct {
 type instrumenter struct {
 	*Change
 	file     *token.File
+	function string
 	changed  map[int]bool
 	inserted map[token.Pos]string
 	// owners has the innermost statement of each line, and starts says where a statement's counter belongs.
 	owners map[int]ast.Node
 	starts map[ast.Node]token.Pos
+	after  map[ast.Node]string // see Point.After
 }
 
 func (c *Change) instrument(name, text string, changed map[int]bool) error {
@@ -42,9 +47,10 @@ func (c *Change) instrument(name, text string, changed map[int]bool) error {
 	}
 	in := instrumenter{
 		Change: c, file: files.File(syntax.Pos()), changed: changed,
-		inserted: map[token.Pos]string{}, owners: map[int]ast.Node{}, starts: map[ast.Node]token.Pos{},
+		inserted: map[token.Pos]string{}, owners: map[int]ast.Node{}, starts: map[ast.Node]token.Pos{}, after: map[ast.Node]string{},
 	}
 	for _, decl := range syntax.Decls {
+		in.function = functionName(decl)
 		ast.Inspect(decl, in.findStatements)
 		ast.Inspect(decl, in.addCounters)
 		if d, ok := decl.(*ast.GenDecl); ok && d.Tok != token.IMPORT && in.hasChangedLine(d, nil) {
@@ -60,6 +66,18 @@ func (c *Change) instrument(name, text string, changed map[int]bool) error {
 	}
 	c.Edits = append(c.Edits, zoo.Edit{File: name, Old: text, New: out.String()})
 	return nil
+}
+
+func functionName(decl ast.Decl) string {
+	f, ok := decl.(*ast.FuncDecl)
+	if !ok {
+		return "var"
+	}
+	if f.Recv.NumFields() == 0 {
+		return f.Name.Name
+	}
+	receiver, _, _ := strings.Cut(types.ExprString(f.Recv.List[0].Type), "[")
+	return strings.TrimPrefix(receiver, "*") + "." + f.Name.Name
 }
 
 func (in *instrumenter) position(n ast.Node) string {
@@ -89,8 +107,12 @@ func (in *instrumenter) findStatements(n ast.Node) bool {
 	case *ast.CommClause:
 		body, in.starts[n] = n.Body, n.Colon+1
 	}
+	previous := n
 	for _, s := range body {
-		in.starts[s] = s.Pos()
+		in.starts[s], in.after[s] = s.Pos(), in.position(previous)
+		if _, isCase := s.(*ast.CaseClause); !isCase {
+			previous = s
+		}
 		for _, line := range in.lines(s) {
 			in.owners[line] = s
 		}
@@ -100,7 +122,8 @@ func (in *instrumenter) findStatements(n ast.Node) bool {
 
 func (in *instrumenter) addCounters(n ast.Node) bool {
 	if start, ok := in.starts[n]; ok && (in.changed[in.file.Line(n.Pos())] || in.hasChangedLine(n, n)) {
-		in.inserted[start] += in.counter(Point{Position: in.position(n)}) + ";"
+		_, returns := n.(*ast.ReturnStmt)
+		in.inserted[start] += in.counter(Point{Position: in.position(n), After: in.after[n], Returns: returns}) + ";"
 	}
 	switch n := n.(type) {
 	case *ast.GenDecl:
@@ -147,6 +170,7 @@ func (in *instrumenter) addCondition(e ast.Expr) {
 
 // counter adds a point, and returns an expression that counts it and is false.
 func (in *instrumenter) counter(p Point) string {
+	p.Function = in.function
 	in.Points = append(in.Points, p)
 	return fmt.Sprintf("_lever.On(%d)", len(in.Points))
 }
