@@ -74,6 +74,10 @@ func (s *changeSweep) stages() ([]changeStage, error) {
 		{name: "incidents", size: len(incidents), nth: func(n uint64) (probe, string) {
 			return probe{Seed: s.seed, Scenario: incidents[n].Scenario()}, fmt.Sprintf("incidents --seed %d %s", s.seed, incidents[n].Name())
 		}},
+		{name: "sequences", size: math.MaxInt, nth: func(n uint64) (probe, string) {
+			in := incident.Sequence(s.seed + n)
+			return probe{Seed: s.seed + n, Scenario: in.Scenario(), Sequence: true}, fmt.Sprintf("incidents --seed %d %s", s.seed+n, in.Name())
+		}},
 	}, err
 }
 

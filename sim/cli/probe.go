@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
 	"github.com/pawlbroker/pawl/sim/mutate/lever"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
@@ -35,6 +36,7 @@ type probe struct {
 	Seed      uint64 `json:"seed"`
 	Scenario  string `json:"scenario,omitempty"`  // the text of a scenario file, or empty for the seed's default run
 	Faults    string `json:"faults,omitempty"`    // forced, on nodes with journal volumes; empty for those that the seed draws
+	Sequence  bool   `json:"sequence,omitempty"`  // Scenario is the sequence of Seed, whose clients must resume
 	LimitMS   int64  `json:"limit_ms"`            // CPU time limit
 	Check     string `json:"check,omitempty"`     // the check that failed
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
@@ -83,6 +85,8 @@ func (p *probe) run() error {
 	p.Assertion = lever.Failed()
 	if r.Violation != nil {
 		p.Check = r.Violation.Check
+	} else if p.Sequence {
+		p.Check = incident.Sequence(p.Seed).NewResult(p.Seed, sim.OK, "", r.Measurements).Check
 	}
 	if p.Mutant == 0 {
 		for _, n := range lever.Asked() {
