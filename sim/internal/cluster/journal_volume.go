@@ -66,9 +66,10 @@ func (m *Machine) mountJournalVolume() {
 	}
 }
 
-// restartWithJournalVolume ends a late mount.
+// restartWithJournalVolume ends a late mount, unless the volume is late again.
 func (m *Machine) restartWithJournalVolume() {
 	m.JustifyRepair("mount the journal volume and restart the node", exempt.Node(m.NodeID()), exempt.FailedDisk)
+	m.MountsLate = m.MountsLate || m.stream("late again").IntN(3) == 0
 	if m.Serving() && !m.Stopping && m.stream("mount by").IntN(2) == 0 {
 		m.Shutdown()
 		m.scheduleDiskRepair() // in case the shutdown does not finish

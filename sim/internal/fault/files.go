@@ -168,6 +168,10 @@ func (f *occurrence) changeFiles(change func(simdisk.Contents) string) {
 		} else {
 			f.target.ReplaceFiles(f.dir(), files)
 		}
+		if f.target.JournalVolume != nil && f.rng.IntN(2) == 0 {
+			c.Count("late-mount of changed files")
+			f.target.MountsLate = true
+		}
 	}
 	c.MarkDisturbed(0) // tells the checkers that the cluster was disturbed just now
 }

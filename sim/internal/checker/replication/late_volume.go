@@ -29,7 +29,7 @@ func (c *recoveryChecker) noteAwaitingLogs(node *nodeState, dir job.Dir, recover
 		return mark.AwaitsJournal
 	}
 	anyAwaits := slices.ContainsFunc(recovered.Logs, awaits)
-	if anyAwaits && !node.volumeHidden && !c.Exempt.Excuses(exempt.Node(node.id), exempt.ReadError) {
+	if anyAwaits && !node.volumeHidden && !c.Exempt.Excuses(exempt.Node(node.id), exempt.ReadError, exempt.CorruptFile, exempt.AlteredFiles) {
 		c.Violate("a late journal restores its logs", "node %d still awaits the journal of directory %d", node.id, dir)
 	}
 	placeholder := node.recoveredLogs[logInDir{dir, storage.MissingLogs()}]
