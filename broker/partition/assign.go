@@ -213,6 +213,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	}
 	t.endRetention(p)
 	t.mover.Cancel(p, out)
+	t.fetchOffsets.Remove(id)
 	t.catalog.DirOf(p).Replicas--
 	tp := p.Topic
 	tp.Partitions[id.Partition] = nil

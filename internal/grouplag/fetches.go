@@ -1,5 +1,7 @@
 package grouplag
 
+import "maps"
+
 // maxOffsets bounds the memory of a Fetches to about 5 MiB.
 const maxOffsets = 100_000
 
@@ -10,6 +12,7 @@ type Fetches[P comparable] struct {
 	hosts      map[uint32]int  // the number of consumers with each client id
 	offsets    int             // in all fetchers
 	incomplete map[uint64]bool // the connections with fetches that were not recorded
+	removed    map[P]bool      // the partitions whose offsets the next Begin deletes
 }
 
 type fetcher[P comparable] struct {
@@ -22,11 +25,35 @@ type fetcher[P comparable] struct {
 func NewFetches[P comparable]() *Fetches[P] {
 	return &Fetches[P]{
 		byConn: map[uint64]*fetcher[P]{}, byConsumer: map[Consumer]*fetcher[P]{}, hosts: map[uint32]int{}, incomplete: map[uint64]bool{},
+		removed: map[P]bool{},
 	}
+}
+
+// Remove forgets a partition that has left the broker. The work is deferred, so that many partitions share one scan.
+func (t *Fetches[P]) Remove(partition P) {
+	const maxRemoved = 10_000
+	if t.offsets > 0 {
+		t.removed[partition] = true
+	}
+	if len(t.removed) == maxRemoved {
+		t.deleteRemoved()
+	}
+}
+
+func (t *Fetches[P]) deleteRemoved() {
+	t.offsets = 0
+	for _, f := range t.byConsumer { //pawl:unordered the entries are independent
+		maps.DeleteFunc(f.offsets, func(partition P, _ int64) bool { return t.removed[partition] })
+		t.offsets += len(f.offsets)
+	}
+	clear(t.removed)
 }
 
 // Begin notes the arrival of a consumer's Fetch.
 func (t *Fetches[P]) Begin(conn uint64, c Consumer) {
+	if len(t.removed) > 0 {
+		t.deleteRemoved()
+	}
 	if f := t.byConn[conn]; f != nil {
 		if f.consumer != c { // a proxy shares the connection among clients
 			t.incomplete[conn] = true

@@ -48,3 +48,15 @@ func TestConsumerHashIsFixed(t *testing.T) {
 		t.Errorf("got %x, which other releases would not recognize", got)
 	}
 }
+
+func TestRemovedPartitionsLeaveNoOffsets(t *testing.T) {
+	f := NewFetches[int]()
+	for partition := range 10 {
+		f.Begin(1, ConsumerOf("client", "host"))
+		f.Record(1, partition, 5)
+		f.Remove(partition)
+	}
+	if f.offsets != 1 {
+		t.Errorf("%d offsets remain, want only the last", f.offsets)
+	}
+}
