@@ -47,7 +47,7 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 
 // awaitsLogComparison reports whether an eligible leader replica must not be elected before its log is
 // compared with another's. A topic that allows unclean elections does not wait for that. The sole member of an ELR
-// waits only for its own report, since its log may be offline.
+// waits only for its own report, which it withholds while its journal is missing.
 func (d *draft) awaitsLogComparison(p *metadata.Partition, n metadata.NodeID) bool {
 	if !slices.Contains(p.Restarted, n) {
 		return false

@@ -166,6 +166,9 @@ func (b *batch) electLeaderlessUnclean(_ *metadata.Topic, p *metadata.Partition)
 	}
 	next := b.buildPartitionChange(p, *p, electionUnclean)
 	if next == nil || next.Leader == metadata.NoNode {
+		if len(p.ELR) == 1 && canLead(b.image, p, p.ELR[0]) {
+			return fmt.Errorf("%w: the log of replica %d cannot serve yet, and no other replica has reported one", metadata.ErrEligibleLeadersNotAvailable, p.ELR[0])
+		}
 		if slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return canLead(b.image, p, n) }) {
 			return fmt.Errorf("%w: the controller is comparing the logs of %v to find the committed records; only an election that names a replica overrides that", metadata.ErrEligibleLeadersNotAvailable, p.ELR)
 		}

@@ -294,7 +294,7 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 			up = append(up, n)
 		}
 	}
-	if mode != electionUnclean && len(up) == 1 && slices.Equal(to.ELR, up) && d.awaitsLogComparison(to, up[0]) {
+	if len(up) == 1 && slices.Equal(to.ELR, up) && d.awaitsLogComparison(to, up[0]) {
 		up = nil // its report brings a clean election
 	}
 	leader := metadata.NoNode

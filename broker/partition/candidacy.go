@@ -9,6 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
+	"github.com/pawlbroker/pawl/broker/partition/internal/repair"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -88,7 +89,7 @@ func (c *candidacies) report(at Moment, out *Out) {
 			cand.waited += at.Now.Sub(cand.countedAt)
 		}
 		cand.countedAt = at.Now
-		if p := cand.partition; p.OfflineErr == nil && p.Replica.InFlight() == 0 {
+		if p := cand.partition; c.isReportable(p) && p.Replica.InFlight() == 0 {
 			logs = cand.appendLog(logs)
 		} else if p.OfflineErr == nil {
 			interval = busyReportInterval
@@ -112,6 +113,16 @@ func (c *candidacies) report(at Moment, out *Out) {
 			"partitions have no leader until another eligible replica returns to compare logs, or pawl.recovery.wait.ms passes; see pawl cluster health",
 			slog.Any("eligible", first.state.ELR), slog.Int("partitions", len(c.pending)))
 	}
+}
+
+// isReportable excludes an offline log, unless it is the only eligible one and may serve without a restart. That is then
+// elected, so that no unclean election outruns its repair.
+func (c *candidacies) isReportable(p *local.Partition) bool {
+	if p.OfflineErr == nil {
+		return true
+	}
+	state, ok := c.Image.Partition(p.Topic.ID, p.Index)
+	return ok && slices.Equal(state.ELR, []metadata.NodeID{c.Node.Self}) && !repair.AwaitsJournal(p)
 }
 
 // appendLog describes the log. An ineligible replica first describes the prefixes that end with its earlier epochs above

@@ -1,11 +1,15 @@
 package script
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 // loseJournalOfLastReplica leaves node 2 as the only eligible replica, with an offline log. Node 3 is intact.
@@ -40,5 +44,31 @@ func TestUncleanElectionPassesOverAnOfflineLog(t *testing.T) {
 		e.retry(producer.UncleanElection(firstPartition, metadata.NoNode))
 		e.await("the intact replica leads", func() bool { return e.partition().Leader == 3 })
 		e.Machine(2).Heal()
+	})
+}
+
+func TestUncleanElectionDoesNotOutrunARepair(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1, metadata.Config{Name: "unclean.leader.election.enable", Value: "true"}, cluster.Setting("log.roll.ms", 100))
+		e.create(topic, 1, 2, 3)
+		e.produce(acksAll, message{})
+		e.kill(3)
+		e.settle()
+		e.produce(acksAll, message{})
+		m := e.Machine(2)
+		m.HeldDown = true
+		m.Shutdown()
+		e.await("the node stops", func() bool { return m.Node == nil })
+		files := m.Disk.Contents()
+		names := slices.Sorted(maps.Keys(files))
+		oldest := names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "logs/") && strings.HasSuffix(name, ".log") })]
+		files[oldest] = files[oldest][:len(files[oldest])-10]
+		m.ReplaceFiles(0, files)
+		e.start(2)
+		e.await("the damaged replica leads", func() bool { return e.partition().Leader == 2 })
+		e.require(e.replica(2).Damage != nil, "the log is not offline")
+		e.start(3)
+		e.RunFor(10 * time.Second)
+		e.requireEqual("the follower's log end", e.replica(3).LogEnd, 2)
 	})
 }

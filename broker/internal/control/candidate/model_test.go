@@ -154,8 +154,8 @@ func TestGeneratedUncleanElections(t *testing.T) {
 		} else if automatic && len(up) < len(s.p.Replicas) {
 			wait = returnWait
 		}
-		want := up[0] // a first choice without a report wins, unless it has restarted
-		if len(ranked) > 0 && (ranked[0].Node == want || slices.Contains(s.p.Restarted, want)) {
+		want := up[0] // a first choice without a report wins
+		if len(ranked) > 0 && ranked[0].Node == want {
 			if len(where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch })) > 0 {
 				ranked = where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch || c.LastEpoch == record.NoEpoch })
 			}

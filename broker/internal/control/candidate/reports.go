@@ -117,7 +117,7 @@ func (rs *Reports) currentReport(image metadata.Image, node metadata.NodeID) *re
 	return nil
 }
 
-// HasReported reports whether a replica of a leaderless partition can serve its log. An offline log is not reported.
+// HasReported reports whether a replica of a leaderless partition has reported its log in this leader epoch.
 func (rs *Reports) HasReported(image metadata.Image, p *metadata.Partition, node metadata.NodeID) bool {
 	return len(rs.reported(image, p, []metadata.NodeID{node})) > 0
 }

@@ -78,9 +78,10 @@ func (u *Unclean) Choose(
 }
 
 // mostAdvanced returns the first of the best logs. Nothing is known against a first choice that has not reported,
-// unless it has restarted: every release then reports a log that it can serve.
+// unless it is the sole ELR member and has restarted: it then awaits its journal.
 func mostAdvanced(p *metadata.Partition, firstChoice metadata.NodeID, reported []Candidate) metadata.NodeID {
-	if len(reported) == 0 || reported[0].Node != firstChoice && !slices.Contains(p.Restarted, firstChoice) {
+	mustReport := len(p.ELR) == 1 && slices.Contains(p.Restarted, firstChoice)
+	if len(reported) == 0 || reported[0].Node != firstChoice && !mustReport {
 		return firstChoice
 	}
 	// An earlier unclean election may have given up the records of a log that ends before it, whatever their offsets.

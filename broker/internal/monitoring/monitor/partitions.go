@@ -164,7 +164,7 @@ func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fau
 		if slices.ContainsFunc(absent, offline) {
 			restore = "start one of those nodes with the data directory that holds its replica"
 		}
-		next = advice.New("%s", restore).Or("otherwise node %d is elected after pawl.recovery.wait.ms, or at once by `pawl cluster elect %s %d --unclean`",
+		next = advice.New("%s", restore).Or("otherwise node %d, or a replica that continues its log, is elected after pawl.recovery.wait.ms, or at once by `pawl cluster elect %s %d --unclean`",
 			present[0], t.Name, p.Index)
 	case len(present) == 1 && fault.kind == health.Corruption:
 		cause = fmt.Sprintf("the log on node %d, the last replica with all committed records, is offline", present[0])

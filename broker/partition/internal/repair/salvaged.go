@@ -38,6 +38,11 @@ func IsSalvaged(p *local.Partition) bool {
 	return errors.As(p.OfflineErr, &salvaged)
 }
 
+// AwaitsJournal reports whether the partition is offline until the node restarts with its journal volume.
+func AwaitsJournal(p *local.Partition) bool {
+	return salvageMark(p).AwaitsJournal && !salvageMark(p).Accepted
+}
+
 // salvageMark returns the mark of a partition that is offline because it was salvaged. For any other
 // partition it returns the zero value, in which neither flag is set.
 func salvageMark(p *local.Partition) storage.SalvageMark {
