@@ -207,6 +207,7 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 		results[i].Shrink(func(in incident.Incident) incident.Result { return c.runIncident("", in, results[i].Seed) })
 	}
 	report := incident.NewReport(c.command(), results)
+	report.Baseline = c.baseline
 	switch {
 	case c.asJSON:
 		err = json.NewEncoder(stdout).Encode(report)

@@ -92,6 +92,11 @@ func (a accepted) exceededBy(f Figures) (worse []int) {
 	return worse
 }
 
+// improvedBy returns the columns in which f is better by more than the tolerance.
+func (a accepted) improvedBy(f Figures) []int {
+	return accepted{figures: f, tolerances: a.tolerances}.exceededBy(a.figures)
+}
+
 var cellPattern = regexp.MustCompile(`^(` + endlessText + `|\d{1,10}(?:\.\d)?)(?:\+(\d{1,10}(?:\.\d)?))?$`)
 
 func (a accepted) checksum(name string) string {
@@ -214,7 +219,7 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 			return next
 		}
 		runs = append(runs, *next.Figures)
-		if known && accept(runs).exceededBy(a.figures) == nil {
+		if known && a.improvedBy(accept(runs).figures) == nil {
 			break
 		}
 	}
@@ -222,7 +227,7 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 	if !known {
 		a = measured
 	}
-	for _, i := range measured.exceededBy(a.figures) {
+	for _, i := range a.improvedBy(measured.figures) {
 		a.figures[i], a.tolerances[i] = measured.figures[i], measured.tolerances[i]
 	}
 	r.mu.Lock()

@@ -24,6 +24,7 @@ const legend = "The first four figures are the seconds for which the worst parti
 type Report struct {
 	// Command repeats an incident if its name is appended.
 	Command   string    `json:"command"`
+	Baseline  string    `json:"baseline,omitempty"` // the other build
 	Reduction string    `json:"reduction,omitempty"`
 	Findings  []Finding `json:"findings,omitempty"`
 	Incidents []Result  `json:"incidents"`
@@ -50,7 +51,7 @@ func (rep *Report) summary() []string {
 	if n := rep.count(Result.examinesTopics); n > 0 && failed == 0 && len(rep.Findings) == 0 {
 		lines = append(lines, fmt.Sprintf("No topic stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
 	}
-	if n := rep.count(func(r Result) bool { return r.Paired }); n > 0 {
+	if n := rep.count(func(r Result) bool { return r.Paired }); rep.Baseline != "" {
 		lines = append(lines, fmt.Sprintf("The baseline could run %d of them.", n))
 	}
 	if rep.Reduction != "" {
