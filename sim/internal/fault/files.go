@@ -58,6 +58,10 @@ func restoreEarlier(rng *rand.Rand, files, earlier simdisk.Contents) string {
 	if name == "" {
 		return ""
 	}
+	// The journal is a directory, or a file that points to its volume. One replaces the other.
+	maps.DeleteFunc(files, func(other string, data []byte) bool {
+		return strings.HasPrefix(other, name+"/") || data != nil && strings.HasPrefix(name, other+"/")
+	})
 	files[name] = earlier[name]
 	return name + " rolled back"
 }
