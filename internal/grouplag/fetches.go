@@ -1,18 +1,18 @@
 package grouplag
 
-import "maps"
+import "slices"
 
-// maxOffsets bounds the memory of a Fetches to about 5 MiB.
+// maxOffsets bounds the memory of a Fetches to about 15 MiB.
 const maxOffsets = 100_000
 
 // Fetches has the furthest offset from which each connected consumer has fetched a partition of type P at one broker.
 type Fetches[P comparable] struct {
-	byConn     map[uint64]*fetcher[P]
-	byConsumer map[Consumer]*fetcher[P]
-	hosts      map[uint32]int  // the number of consumers with each client id
-	offsets    int             // in all fetchers
-	incomplete map[uint64]bool // the connections with fetches that were not recorded
-	removed    map[P]bool      // the partitions whose offsets the next Begin deletes
+	byConn      map[uint64]*fetcher[P]
+	byConsumer  map[Consumer]*fetcher[P]
+	byPartition map[P][]*fetcher[P] // those that have an offset in it
+	hosts       map[uint32]int      // the number of consumers with each client id
+	offsets     int                 // in all fetchers
+	incomplete  map[uint64]bool     // the connections with fetches that were not recorded
 }
 
 type fetcher[P comparable] struct {
@@ -25,35 +25,12 @@ type fetcher[P comparable] struct {
 func NewFetches[P comparable]() *Fetches[P] {
 	return &Fetches[P]{
 		byConn: map[uint64]*fetcher[P]{}, byConsumer: map[Consumer]*fetcher[P]{}, hosts: map[uint32]int{}, incomplete: map[uint64]bool{},
-		removed: map[P]bool{},
+		byPartition: map[P][]*fetcher[P]{},
 	}
-}
-
-// Remove forgets a partition that has left the broker. The work is deferred, so that many partitions share one scan.
-func (t *Fetches[P]) Remove(partition P) {
-	const maxRemoved = 10_000
-	if t.offsets > 0 {
-		t.removed[partition] = true
-	}
-	if len(t.removed) == maxRemoved {
-		t.deleteRemoved()
-	}
-}
-
-func (t *Fetches[P]) deleteRemoved() {
-	t.offsets = 0
-	for _, f := range t.byConsumer { //pawl:unordered the entries are independent
-		maps.DeleteFunc(f.offsets, func(partition P, _ int64) bool { return t.removed[partition] })
-		t.offsets += len(f.offsets)
-	}
-	clear(t.removed)
 }
 
 // Begin notes the arrival of a consumer's Fetch.
 func (t *Fetches[P]) Begin(conn uint64, c Consumer) {
-	if len(t.removed) > 0 {
-		t.deleteRemoved()
-	}
 	if f := t.byConn[conn]; f != nil {
 		if f.consumer != c { // a proxy shares the connection among clients
 			t.incomplete[conn] = true
@@ -79,10 +56,20 @@ func (t *Fetches[P]) Record(conn uint64, partition P, offset int64) {
 		t.incomplete[conn] = true
 	case !ok:
 		t.offsets++
+		t.byPartition[partition] = append(t.byPartition[partition], f)
 		f.offsets[partition] = offset
 	case offset > furthest || offset == Unknown:
 		f.offsets[partition] = offset
 	}
+}
+
+// Remove forgets a partition that has left the broker.
+func (t *Fetches[P]) Remove(partition P) {
+	for _, f := range t.byPartition[partition] {
+		delete(f.offsets, partition)
+		t.offsets--
+	}
+	delete(t.byPartition, partition)
 }
 
 // ConnClosed forgets a consumer with its last connection.
@@ -99,6 +86,12 @@ func (t *Fetches[P]) ConnClosed(conn uint64) {
 	}
 	delete(t.byConsumer, f.consumer)
 	t.offsets -= len(f.offsets)
+	for p := range f.offsets { //pawl:unordered the entries are independent
+		t.byPartition[p] = slices.DeleteFunc(t.byPartition[p], func(other *fetcher[P]) bool { return other == f })
+		if len(t.byPartition[p]) == 0 {
+			delete(t.byPartition, p)
+		}
+	}
 	id := f.consumer.clientID()
 	t.hosts[id]--
 	if t.hosts[id] == 0 {

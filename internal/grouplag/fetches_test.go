@@ -56,7 +56,7 @@ func TestRemovedPartitionsLeaveNoOffsets(t *testing.T) {
 		f.Record(1, partition, 5)
 		f.Remove(partition)
 	}
-	if f.offsets != 1 {
-		t.Errorf("%d offsets remain, want only the last", f.offsets)
+	if f.offsets != 0 {
+		t.Errorf("%d offsets remain", f.offsets)
 	}
 }
