@@ -234,7 +234,8 @@ func (c *Conn) reserveMemory(now clock.Instant) Need {
 	}
 	askedThisPool := c.waitsForMemory || c.reserved[pool] > 0
 	switch {
-	case !askedThisPool && c.InFlight() > 0 && !a.pools[pool].allowsPipelining(c.reserveBytes):
+	// The frames of produces are freed by their appends, so waiting for their responses would only slow the producer.
+	case !askedThisPool && !c.IsProduce() && c.InFlight() > 0 && !a.pools[pool].allowsPipelining(c.reserveBytes):
 		c.atInFlightLimit = true
 	case c.frameComplete(): // the body has arrived, and needs memory for decoding
 		if a.acquire(c, pool, c.reserveBytes) {

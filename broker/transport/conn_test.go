@@ -164,7 +164,8 @@ func TestMemoryIsGrantedInOrder(t *testing.T) {
 func TestOneConnectionLeavesMemoryToOthers(t *testing.T) {
 	wide := &kmsg.MetadataRequest{Version: 1, Topics: slices.Repeat([]kmsg.MetadataRequestTopic{{Topic: new("topic")}}, 600)}
 	for pool, frame := range map[string][]byte{
-		"small produces": request(0, 1000), "frames": request(0, 60_000), "decoding": wire.AppendRequest(nil, 0, "c", wide),
+		"small requests": wire.AppendRequest(nil, 0, "c", &kmsg.MetadataRequest{Version: 1, Topics: wide.Topics[:20]}),
+		"decoding":       wire.AppendRequest(nil, 0, "c", wide),
 	} {
 		cfg := DefaultConfig()
 		cfg.RequestMemory = 1 << 20
@@ -177,6 +178,16 @@ func TestOneConnectionLeavesMemoryToOthers(t *testing.T) {
 		if len(feed(t, accept(t, s, 2, Endpoint{}), frame)) != 1 {
 			t.Errorf("%s: the second connection waits", pool)
 		}
+	}
+}
+
+func TestProducerWaitsForMemoryAndNotForItsResponses(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.RequestMemory = 1 << 20
+	c := accept(t, NewServer(cfg), 1, Endpoint{})
+	feed(t, c, slices.Repeat(request(0, 60_000), cfg.InFlight))
+	if forMemory, _ := c.Waits(); !forMemory {
+		t.Error("the producer is not queued for memory")
 	}
 }
 
