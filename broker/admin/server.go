@@ -82,6 +82,10 @@ func Start(b *standalone.Broker, addrs Addresses, cfg Config, log *slog.Logger) 
 	if err != nil {
 		return nil, err
 	}
+	return startServers(site, addrs)
+}
+
+func startServers(site *site, addrs Addresses) (*Servers, error) {
 	s := &Servers{Addresses: addrs, site: site}
 	if err := s.start(); err != nil {
 		s.Close()

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/pawlbroker/pawl/broker/admin/internal/metrics"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/httpproxy"
@@ -29,11 +31,21 @@ type site struct {
 	quota   *access.RequestQuota // applies request_percentage to the registry and the proxy
 	metrics metrics.Services
 
+	cluster cluster                   // broker, except after StartDetached
+	fails   func(service string) bool // nil, except after StartDetached
+
 	schemaService *schemas.Service // the client of the schema registry; the method schemas creates it on first use
 
 	// closers are called by close. Handlers add to them while they are built.
 	closers   []func()
 	closeOnce sync.Once
+}
+
+// cluster is where the callers' topics are.
+type cluster interface {
+	httpproxy.Node
+	Identity() standalone.Identity
+	ClientOptionsFor(principal, clientHost string) []kgo.Opt
 }
 
 // newSite returns a site without TLS. users authenticates and authorizes the callers.
@@ -43,24 +55,25 @@ func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog
 	for _, listener := range b.Security().Listeners {
 		hosts = append(hosts, listener.AdvertisedHost)
 	}
-	guard := access.NewGuard(access.Config{
+	s := &site{broker: b, cluster: b, cfg: cfg, log: log}
+	s.guard = access.NewGuard(access.Config{
 		LoginRequired: loginRequired(cfg, b),
 		AllowedHosts:  hosts,
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
-		ClientOptions: b.ClientOptionsFor,
-		MaxBatchBytes: func(topic string) int32 { return maxMessageBytes(b, topic) },
+		ClientOptions: func(principal, host string) []kgo.Opt { return s.cluster.ClientOptionsFor(principal, host) },
+		MaxBatchBytes: func(topic string) int32 { return maxMessageBytes(s.cluster, topic) },
 		OnLogin:       setConnectionPrincipal,
 	}, users, log)
-	b.WatchLimits(guard.Limits)
-	quota := access.NewRequestQuota(func() metadata.QuotaSet {
+	b.WatchLimits(s.guard.Limits)
+	s.quota = access.NewRequestQuota(func() metadata.QuotaSet {
 		image, _ := b.Metadata()
 		return image.Quotas()
 	})
-	return &site{broker: b, cfg: cfg, log: log, guard: guard, quota: quota}
+	return s
 }
 
 // maxMessageBytes returns the max.message.bytes of a topic, or the default if there is no such topic.
-func maxMessageBytes(b *standalone.Broker, name string) int32 {
+func maxMessageBytes(b cluster, name string) int32 {
 	image, _ := b.Metadata()
 	self := b.Identity()
 	var overrides []metadata.Config
@@ -124,7 +137,7 @@ func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*ht
 
 // service puts the handler of the registry or the proxy behind the guard, and measures its requests.
 func (s *site) service(name, contentType string, handler http.Handler) http.Handler {
-	return s.metrics.Measure(name, s.guard.Service(contentType, s.quota.Limit(handler)))
+	return s.metrics.Measure(name, s.guard.Service(contentType, s.quota.Limit(s.withFaults(name, handler))))
 }
 
 // close releases what the handlers hold. Further calls have no effect.
@@ -153,7 +166,7 @@ func (s *site) registryHandler() http.Handler {
 
 // proxyHandler returns the routes of pawl.proxy.listen.
 func (s *site) proxyHandler() http.Handler {
-	proxy := httpproxy.New(s.broker, s.schemas())
+	proxy := httpproxy.New(s.cluster, s.schemas())
 	s.closers = append(s.closers, proxy.Close)
 	s.broker.WatchLimits(proxy.ConsumerLimits)
 	return proxy

@@ -17,16 +17,23 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/registry/schemas"
 	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
-	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // requestTimeout exceeds maxPollTimeout, and is below the HTTP server's write timeout.
 const requestTimeout = 45 * time.Second
 
+// Node is what a proxy needs of its broker.
+type Node interface {
+	Metadata() (metadata.Image, []metadata.NodeID)
+	Ready() <-chan struct{}
+	NotReady() string
+}
+
 // Proxy is the HTTP proxy of one node. It must run inside access.Guard.Service.
 type Proxy struct {
-	node      *standalone.Broker
+	node      Node
 	registry  *schemas.Service
 	consumers consumerTable
 	mux       *http.ServeMux
@@ -72,7 +79,7 @@ var routes = []route{
 }
 
 // New returns a proxy without consumer instances.
-func New(node *standalone.Broker, registry *schemas.Service) *Proxy {
+func New(node Node, registry *schemas.Service) *Proxy {
 	p := &Proxy{
 		node: node, registry: registry,
 		consumers: consumerTable{byKey: map[consumerKey]*consumer{}},
