@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // timeout turns a hang of the cluster into an error.
@@ -84,16 +86,40 @@ func (c *Cluster) Addrs() (addrs []string) {
 	return addrs
 }
 
+// NewestImage returns the newest metadata that a node has, even one that is down. Any goroutine may call it.
+func (c *Cluster) NewestImage() metadata.Image {
+	newest, _ := c.Nodes[0].Broker().Metadata()
+	for _, n := range c.Nodes[1:] {
+		if image, _ := n.Broker().Metadata(); image.Offset() > newest.Offset() {
+			newest = image
+		}
+	}
+	return newest
+}
+
+// Heal ends any partition, resumes or starts every node, and waits until all are healthy.
+func (c *Cluster) Heal() error {
+	c.Partition()
+	for _, n := range c.Nodes {
+		n.Resume()
+		if n.IsDown() {
+			if err := n.Start(); err != nil {
+				return err
+			}
+		}
+	}
+	return c.AwaitHealthy()
+}
+
+// HasQuorum reports whether a majority of the nodes is free of injected faults.
+func (c *Cluster) HasQuorum() bool { return 2*len(c.availableNodes()) > len(c.Nodes) }
+
 // Restart kills the running nodes, ends any partition, starts all nodes and waits until they are healthy.
 func (c *Cluster) Restart() error {
 	if err := c.Each((*Node).Kill); err != nil {
 		return err
 	}
-	c.Partition()
-	if err := c.Each((*Node).Start); err != nil {
-		return err
-	}
-	return c.AwaitHealthy()
+	return c.Heal()
 }
 
 // Partition separates the nodes with these ids from the others. Without ids, it ends the partition.

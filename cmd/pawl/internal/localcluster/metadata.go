@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,37 +117,36 @@ func (n *Node) checkHealthy() error {
 	return nil
 }
 
-// leaderOf returns the leader of a partition according to this node's metadata.
-func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
+// partition returns the state of a partition according to this node's metadata. One that does not exist has no leader.
+func (n *Node) partition(topic string, partition int32) (kmsg.MetadataResponseTopicPartition, error) {
+	missing := kmsg.MetadataResponseTopicPartition{Leader: -1}
 	metadata, err := n.metadata()
 	if err != nil {
-		return nil, err
-	}
-	for _, t := range metadata.Topics {
-		for _, p := range t.Partitions {
-			// Node ids start at 1, and -1 means no leader.
-			if *t.Topic == topic && p.Partition == partition && p.Leader > 0 {
-				return n.cluster.Nodes[p.Leader-1], nil
-			}
-		}
-	}
-	return nil, fmt.Errorf("%s/%d does not exist or has no leader", topic, partition)
-}
-
-// CanFailOver reports whether a node leads a partition that has another in-sync replica.
-func (n *Node) CanFailOver(topic string, partition int32) (bool, error) {
-	metadata, err := n.metadata()
-	if err != nil {
-		return false, err
+		return missing, err
 	}
 	for _, t := range metadata.Topics {
 		for _, p := range t.Partitions {
 			if *t.Topic == topic && p.Partition == partition {
-				return int(p.Leader) == n.ID && len(p.ISR) > 1, nil
+				return p, nil
 			}
 		}
 	}
-	return false, nil
+	return missing, nil
+}
+
+// leaderOf returns the leader of a partition according to this node's metadata.
+func (n *Node) leaderOf(topic string, partition int32) (*Node, error) {
+	p, err := n.partition(topic, partition)
+	if p.Leader < 1 {
+		return nil, cmp.Or(err, fmt.Errorf("%s/%d does not exist or has no leader", topic, partition))
+	}
+	return n.cluster.Nodes[p.Leader-1], nil
+}
+
+// CanFailOver reports whether a node leads a partition that has another in-sync replica.
+func (n *Node) CanFailOver(topic string, partition int32) (bool, error) {
+	p, err := n.partition(topic, partition)
+	return int(p.Leader) == n.ID && len(p.ISR) > 1, err
 }
 
 // Topics returns the number of partitions of each topic, including the internal ones.

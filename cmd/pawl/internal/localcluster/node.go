@@ -37,6 +37,9 @@ func (n *Node) HasStarted() bool {
 	}
 }
 
+// IsDown reports whether the node has been killed or stopped.
+func (n *Node) IsDown() bool { return n.broker == nil }
+
 // Kill stops the node like SIGKILL, if it is running. An error means that the broker had failed.
 func (n *Node) Kill() error {
 	if n.broker == nil {
@@ -69,7 +72,7 @@ func (n *Node) Restart() error {
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {
 		return err
 	}
-	if n.available() && 2*len(c.availableNodes()) > len(c.Nodes) {
+	if n.available() && c.HasQuorum() {
 		return c.Await(timeout, n.checkReady)
 	}
 	return nil
