@@ -17,6 +17,7 @@ type Client struct {
 	connected   atomic.Bool
 	inGroup     bool          // guarded by Relay.mu
 	rebalancing bool          // it is waiting for an assignment, or must rejoin; guarded by Relay.mu
+	activity    Activity      // guarded by Relay.mu
 	start, end  time.Duration // end is guarded by Relay.mu
 }
 

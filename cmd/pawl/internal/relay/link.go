@@ -18,7 +18,7 @@ import (
 )
 
 // A request begins with its size, key, version and correlation id, and a response with its size and correlation id.
-const prefixBytes, requestHeaderBytes = 4, 12
+const prefixBytes, requestHeaderBytes, responseHeaderBytes = 4, 12, 8
 
 // link is one connection.
 type link struct {
@@ -32,6 +32,8 @@ type link struct {
 	open    context.Context // ends with the connection
 	end     context.CancelFunc
 	pending map[int32]*Request // by correlation id; guarded by Relay.mu
+
+	shareTopics map[string]bool // of its share session; guarded by Relay.mu
 }
 
 // start relays between conn and broker in the background. It closes both when either of them or ctx ends.
@@ -64,7 +66,9 @@ func (l *link) passRequest(frame []byte) []byte {
 	reader := kbin.Reader{Src: frame[prefixBytes:]}
 	req := &Request{Client: l.client, Broker: l.broker, Connected: l.opened, Key: kmsg.Key(reader.Int16()), version: reader.Int16()}
 	id := reader.Int32()
-	reader.NullableString() // client id
+	if clientID := reader.NullableString(); clientID != nil {
+		req.ClientID = *clientID
+	}
 	body := req.Key.Request()
 	bodyBytes, valid := decode(body, req.version, reader)
 
@@ -74,6 +78,7 @@ func (l *link) passRequest(frame []byte) []byte {
 	req.Time, req.InGroup = r.Now(), l.client.inGroup
 	if valid { // the broker rejects the others
 		r.observeRequest(req, body)
+		req.Topics = l.topicsOf(body)
 	}
 	if served, ok := wire.Served(req.Key.Int16()); ok && req.version < served.Min && r.unsupported == nil {
 		r.unsupported = fmt.Errorf("the program's client sends %s v%d, but like Kafka 4, pawl needs v%d or later; upgrade the client",
@@ -82,15 +87,23 @@ func (l *link) passRequest(frame []byte) []byte {
 	if req.IsWrite() {
 		r.record(req)
 	}
-	switch r.admit(req) {
-	case Drop:
+	hasResponse := req.Kind != Produce || req.Producer.Acks != 0
+	switch action := r.admit(req); {
+	case action == Drop:
 		return nil
-	case Reject:
-		frame = replaceBody(frame, bodyBytes, req.reject(body.(*kmsg.ProduceRequest)))
+	case action == Reject && valid:
+		r.reject(req, body)
+		if req.rejection.partial || !hasResponse {
+			frame = replaceBody(frame, bodyBytes, body)
+		} else {
+			frame = placeholder(id)
+		}
 	}
 	req.State = Forwarded
-	if req.Kind != Produce || req.Producer.Acks != 0 {
+	if hasResponse {
 		l.pending[id] = req
+	} else {
+		l.client.activity.noteOutcome(req)
 	}
 	return frame
 }
@@ -108,9 +121,18 @@ func (l *link) passResponse(frame []byte) []byte {
 	if req.IsWrite() {
 		time.Sleep(l.ackDelay)
 	}
+	if req.rejection != nil && !req.rejection.partial {
+		frame = req.rejection.replace(frame)
+		reader.Src = frame[responseHeaderBytes:]
+	}
 	body := req.Key.Response()
 	bodyBytes, valid := decode(body, req.version, reader)
-	if valid && (req.addRejections(body) || l.advertised != nil && replacePorts(body, l.advertised)) {
+	changed := valid && l.advertised != nil && replacePorts(body, l.advertised)
+	if valid && req.rejection != nil && req.rejection.partial {
+		req.rejection.addTo(body)
+		changed = true
+	}
+	if changed {
 		frame = replaceBody(frame, bodyBytes, body)
 	}
 
@@ -124,7 +146,8 @@ func (l *link) passResponse(frame []byte) []byte {
 	if r.admit(req) == Drop {
 		return nil
 	}
-	req.State = Completed
+	req.State, req.Topics = Completed, nil
+	l.client.activity.noteOutcome(req)
 	r.recordFetch(req, fetched)
 	return frame
 }

@@ -30,22 +30,28 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 	case *kmsg.JoinGroupRequest:
 		req.Client.rebalancing = true
 		member(kmsg.Heartbeat, body.Group, body.MemberID)
+	case *kmsg.LeaveGroupRequest:
+		req.leaves = true
 	case *kmsg.SyncGroupRequest:
 		member(kmsg.Heartbeat, body.Group, body.MemberID)
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		member(req.Key, body.Group, body.MemberID)
+		req.leaves = body.MemberEpoch < 0
 	case *kmsg.ShareGroupHeartbeatRequest:
 		member(req.Key, body.GroupID, body.MemberID)
+		req.leaves = body.MemberEpoch < 0
 	case *kmsg.StreamsGroupHeartbeatRequest:
 		member(req.Key, body.Group, body.MemberID)
+		req.leaves = body.MemberEpoch < 0
 	case *kmsg.FetchRequest:
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
-				r.noteFetched(r.partition(t.Topic, t.TopicID, p.Partition), 0)
+				r.noteFetched(req.Client, r.partition(t.Topic, t.TopicID, p.Partition), 0)
 			}
 		}
 	case *kmsg.ProduceRequest:
 		req.Kind, req.Producer = Produce, Producer{Acks: body.Acks, Transactional: body.TransactionID != nil}
+		req.Client.activity.WriteFailed = true // until its response
 		keepsBatches := r.batchBytes < maxBatchBytes
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
@@ -75,7 +81,7 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
 				partition := r.partition("", t.TopicID, p.Partition)
-				r.noteFetched(partition, 0)
+				r.noteFetched(req.Client, partition, 0)
 				for _, b := range p.AcknowledgementBatches {
 					commit(Commit, body.GroupID, Range{partition, b.FirstOffset, b.LastOffset + 1})
 				}
@@ -109,14 +115,19 @@ func (r *Relay) observeResponse(req *Request, body kmsg.Response) (fetched []Ran
 		}
 	case *kmsg.SyncGroupResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
+		noteError(body.ErrorCode)
 	case *kmsg.HeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
+		noteError(body.ErrorCode)
 	case *kmsg.ConsumerGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0 || body.Assignment != nil
+		noteError(body.ErrorCode)
 	case *kmsg.ShareGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
+		noteError(body.ErrorCode)
 	case *kmsg.StreamsGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
+		noteError(body.ErrorCode)
 	case *kmsg.FetchResponse:
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
@@ -190,12 +201,14 @@ func (r *Relay) noteCommitted(req *Request) {
 	}
 }
 
-func (r *Relay) noteFetched(p Partition, end int64) { r.fetched[p] = max(r.fetched[p], end) }
+func (r *Relay) noteFetched(c *Client, p Partition, end int64) {
+	r.fetched[p], r.readers[p] = max(r.fetched[p], end), c
+}
 
 // recordFetch gives delivered records an entry of their own in the history, since a ShareFetch may be a commit too.
 func (r *Relay) recordFetch(req *Request, fetched []Range) {
 	for _, g := range fetched {
-		r.noteFetched(g.Partition, g.End)
+		r.noteFetched(req.Client, g.Partition, g.End)
 	}
 	if len(fetched) > 0 {
 		r.record(&Request{Client: req.Client, Key: req.Key, Kind: Fetch, State: Completed, Delivers: true, Time: req.End, End: req.End, Ranges: fetched})

@@ -26,8 +26,8 @@ const (
 // Action is what happens to a frame.
 type Action int
 
-// A held frame is submitted to each new rule, until one decides otherwise. Reject applies to a Produce in the
-// state Received: the broker gets none of its records, and the client gets the error Rejection.
+// A held frame is submitted to each new rule, until one decides otherwise. Reject applies to a request in the
+// state Received whose API has error codes: it has no effect, and the client gets an error.
 const (
 	Pass Action = iota
 	Hold
@@ -54,6 +54,7 @@ type Relay struct {
 	topics      map[[16]byte]string // names by id, from Metadata responses
 	members     map[Member]bool
 	fetched     map[Partition]int64              // for each requested partition, the end of the records that were fetched
+	readers     map[Partition]*Client            // the last to request or to receive its records
 	committed   map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
 }
 
@@ -73,7 +74,7 @@ type Member struct {
 // New returns a relay that passes every frame.
 func New() *Relay {
 	r := &Relay{start: time.Now(), topics: map[[16]byte]string{}, members: map[Member]bool{},
-		fetched: map[Partition]int64{}, committed: map[Subscription]map[int32]int64{}}
+		fetched: map[Partition]int64{}, readers: map[Partition]*Client{}, committed: map[Subscription]map[int32]int64{}}
 	r.changed.L = &r.mu
 	return r
 }

@@ -41,6 +41,8 @@ const (
 // Request is a summary of a request and its response.
 type Request struct {
 	Client    *Client
+	ClientID  string
+	Topics    map[string]bool // see NamesTopics; only a rule may read it
 	Key       kmsg.Key
 	Kind      Kind
 	State     State
@@ -53,7 +55,7 @@ type Request struct {
 	Ranges    []Range
 	InGroup   bool  // its client had joined a group
 	Advances  bool  // it commits a transaction, or an offset that its group had not committed
-	ErrorCode int16 // the first one in the response to a write
+	ErrorCode int16 // the first one in the response to a write or a heartbeat
 	Delivers  bool  // its response has records
 
 	// Producer and Batches describe a Produce. Batches has the records of each range, or is nil once the history is
@@ -61,9 +63,15 @@ type Request struct {
 	Producer Producer
 	Batches  [][]byte
 
-	version  int16
-	rejected *kmsg.ProduceRequest // its partitions, if a rule has rejected it
-	group    string
+	// A rule may set these. RejectWith replaces Rejection, and RejectTopic spares the other topics where the API allows.
+	RejectWith  *kerr.Error
+	RejectTopic string
+	Tag         any // for the rule's own use
+
+	version   int16
+	rejection *rejection // or nil
+	leaves    bool       // its client leaves a group
+	group     string
 }
 
 // Producer is the settings of a producer, as far as a request shows them.
