@@ -18,9 +18,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
 )
 
-const help = `Test a Kafka application in any language. pawl chaos starts a cluster and a schema registry, runs instances of
-PROGRAM, and feeds the input topics while it injects faults. It then heals the cluster, waits for PROGRAM to catch up,
-stops it, and compares the output topics with the input. An instance that exits is restarted.
+const help = `Test a Kafka application in any language. pawl chaos starts a cluster with a schema registry and an HTTP proxy, runs
+instances of PROGRAM, and feeds the input topics while it injects faults. PROGRAM must resume after each fault. At the
+end, pawl chaos waits for PROGRAM to catch up, stops it, and compares the output topics with the input. An instance that
+exits is restarted.
 
 With an empty --input, PROGRAM appends each acknowledged value as a line to $CHAOS_DIR/acknowledged, and those are
 expected in the output.
@@ -29,6 +30,7 @@ PROGRAM, --setup, --filter and --check get these environment variables:
 
   KAFKA_BOOTSTRAP_SERVERS, PAWL_BROKERS   the cluster, which is PLAINTEXT on 127.0.0.1
   SCHEMA_REGISTRY_URL, PAWL_REGISTRY      the schema registry
+  KAFKA_REST_URL                          the HTTP proxy
   CHAOS_INPUT, CHAOS_OUTPUT               the topics, separated by commas
   CHAOS_DIR                               a new directory for each run; --check finds the input there, in input.jsonl
   CHAOS_INSTANCE                          1, 2, ... for PROGRAM; a restart keeps it, so it suits a transactional.id

@@ -99,7 +99,7 @@ func TestVerdicts(t *testing.T) {
 	concurrently(t, map[string]func(*testing.T, string){
 		"correct program": func(t *testing.T, dir string) {
 			wantExit(t, dir, "pawl chaos --duration 10s --settle 0 --faults failover,crash --ordered --json -- pawl program correct", 0,
-				`"verdict":"ok"`, `"lost":0`, `"failover":\d`)
+				`"verdict":"ok"`, `"lost":0`, `"failover":\d`, `"longest_stall_ms":\d`, `"exits":\[`, `"not_checked":.*"duplicates`)
 		},
 		"early commit": func(t *testing.T, dir string) {
 			output := wantExit(t, dir, short+`--faults crash-after-commit --junit j.xml --out t.html --setup "echo '<a b>'" -- pawl program early`, 1,
@@ -146,7 +146,40 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+"--faults crash --filter 'echo yes' -- pawl program filter", 2, "error: --filter: it must print whole lines")
 		},
 		"stalled program": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--faults crash --timeout 20s --json -- pawl program stall", 1, `"lost":0`, `"unprocessed":[1-9]`)
+			wantExit(t, dir, short+"--faults crash --timeout 20s --recovery 0 --json -- pawl program stall", 1, `"lost":0`, `"unprocessed":[1-9]`,
+				`"longest_stall_ms":null`, `"not_checked":\["recovery after each fault`)
+		},
+		"dead thread that a crash would repair": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rejected-produce,crash --duration 6s --seed 1 --recovery 10s -- pawl program thread", 1,
+				"violation: stopped after rejected-produce", `input/\d has made no progress`, "by itself: 0")
+		},
+		"dead thread whose partitions move": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rejected-produce --instances 2 --recovery 10s --json -- pawl program thread", 1,
+				`"stopped_after":"rejected-produce"`, "has not returned to its group")
+		},
+		"long backoff": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults rejected-produce --recovery 10s -- pawl program backoff", 1, "raise --recovery")
+		},
+		"long backoff with a raised --recovery": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rejected-produce --recovery 3m -- pawl program backoff", 0, `stall after a fault: \d\d`, "app1#1: exit status 1")
+		},
+		"large batches": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults lost-ack -- pawl program batch", 0, "Not checked:\n  duplicates")
+		},
+		"skips records without the registry": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults registry-outage -- pawl program schema", 1, `violation: \d+ lost`, "while HTTP requests were failing")
+		},
+		"exits without the registry": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults registry-outage -- pawl program correct", 0, "by itself: [1-9]")
+		},
+		"unused proxy": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults proxy-outage -- pawl program correct", 2, "proxy-outage had no effect")
+		},
+		"proxy": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults proxy-outage,rejected-produce -- pawl program http", 0, "2 faults", "by itself: [1-9]")
+		},
+		"ignored rejection through the proxy": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults rejected-produce -- pawl program careless-http", 1, `violation: \d+ lost`, "INVALID_RECORD")
 		},
 		"producer": func(t *testing.T, dir string) {
 			wantExit(t, dir, strings.Replace(short, "--settle 0", "--input=", 1)+"--duration 6s --seed 1 -- pawl program producer", 0,
@@ -247,6 +280,7 @@ func TestBadCommandLines(t *testing.T) {
 		"--input a,,b -- sh":                                  "empty name",
 		"--fan-out -- sh":                                     "needs several topics",
 		"--check true --filter cat -- sh":                     "need --output",
+		"--recovery 1s -- sh":                                 "at least 10s, or 0",
 		"--outage 0 -- sh":                                    "at least 1s",
 		"--faults leader-loss --nodes 2 -- sh":                "at least 3",
 		"--file plain --match json:id -- sh":                  "plain:2: the value is not JSON",

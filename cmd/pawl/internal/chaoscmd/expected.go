@@ -48,6 +48,8 @@ func (r *run) readInput(ctx context.Context, f *findings) (err error) {
 	return nil
 }
 
+var errNoneSelected = errors.New("it selects no record, so the run would prove nothing")
+
 // runFilter returns the records that --filter selects.
 func (r *run) runFilter(ctx context.Context, input []*kgo.Record) ([]*kgo.Record, error) {
 	var printed localcluster.LogTail
@@ -69,7 +71,7 @@ func (r *run) runFilter(ctx context.Context, input []*kgo.Record) ([]*kgo.Record
 	}
 	expected := slices.DeleteFunc(slices.Clone(input), func(record *kgo.Record) bool { return !selected[compare.Address(record)] })
 	if len(expected) == 0 {
-		return nil, errors.New("it selects no record, so the run would prove nothing")
+		return nil, errNoneSelected
 	}
 	return expected, nil
 }

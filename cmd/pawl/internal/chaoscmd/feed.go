@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
 const (
@@ -94,10 +95,14 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 	sent := 0
 	produceUpTo := func(end int) {
 		for ; sent < end; sent++ {
-			client.Produce(ctx, r.record(sent), func(_ *kgo.Record, err error) {
+			client.Produce(ctx, r.record(sent), func(record *kgo.Record, err error) {
 				if err != nil {
 					failure.CompareAndSwap(nil, &err)
+					return
 				}
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				r.fed[relay.Partition{Topic: record.Topic, Index: record.Partition}] = record.Offset + 1
 			})
 		}
 	}
@@ -108,6 +113,9 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 		} else {
 			// The rest of the file is spread over the rest of the schedule, so some is left however long that stops.
 			left := max(r.duration-r.injector.Elapsed(), feedInterval)
+			if r.awaitingRecovery.Load() {
+				left += time.Minute // these waits must leave input for the later faults
+			}
 			total := float64(len(r.records))
 			due = min(due+(total-due)*feedInterval.Seconds()/left.Seconds(), total)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
@@ -24,16 +25,22 @@ type findings struct {
 	comparison
 	checkFailure string // the exit status and the output of --check, if it failed
 	stall        string // why the program was stopped before it had caught up
+	stopped      bool   // it has not resumed after a fault
 }
 
-func (f *findings) passed() bool { return len(f.problems) == 0 && f.checkFailure == "" }
+func (f *findings) passed() bool { return len(f.problems) == 0 && f.checkFailure == "" && !f.stopped }
 
 // finish lets the program catch up, stops it, and checks its results.
 func (r *run) finish(ctx context.Context) (f findings, err error) {
+	if r.stop != nil {
+		f.stopped, f.stall = true, r.stop.explain()
+	}
 	if len(r.inputs) > 0 {
 		if err := r.readInput(ctx, &f); err != nil {
 			return f, err
 		}
+	}
+	if len(r.inputs) > 0 && r.stop == nil {
 		r.logf("waiting for %s to process %s", r.program[0], plural.Count(len(f.input), "record"))
 		if err := r.awaitProgram(ctx, &f); err != nil {
 			return f, err
@@ -66,7 +73,13 @@ func (r *run) finish(ctx context.Context) (f findings, err error) {
 		}
 		f.comparison = r.compare(f.expected, f.output, isProcessed)
 	}
-	return f, r.runCheck(ctx, &f)
+	if r.stop == nil {
+		return f, r.runCheck(ctx, &f)
+	}
+	if !r.stop.HasBacklog { // the other instances had no time to catch up
+		f.problems = slices.DeleteFunc(f.problems, func(p compare.Problem) bool { return p.Kind == compare.Unprocessed })
+	}
+	return f, nil
 }
 
 // awaitProgram waits until the verdict can no longer change: the program has committed all its input, or its

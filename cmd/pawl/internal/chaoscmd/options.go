@@ -22,6 +22,10 @@ import (
 
 const atLeastOnce, exactlyOnce = "at-least-once", "exactly-once"
 
+// defaultRecovery outlasts the default session timeout of 45 s followed by a transaction timeout of 60 s.
+// minRecovery leaves time for the evidence that package recovery needs.
+const defaultRecovery, minRecovery = 2 * time.Minute, 10 * time.Second
+
 // options is the command line.
 type options struct {
 	flags   *pflag.FlagSet
@@ -45,6 +49,7 @@ type options struct {
 	ordered, fanOut      bool
 	setup, check, filter string
 	settle, timeout      time.Duration
+	recovery             time.Duration
 
 	junit, html   string
 	json, verbose bool
@@ -74,6 +79,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.check, "check", "", "shell `command` that exits with 0 if the program's results are right; it may run several times")
 	f.DurationVar(&o.settle, "settle", 3*time.Second, "how long a program that has caught up must be idle before it is stopped")
 	f.DurationVar(&o.timeout, "timeout", 90*time.Second, "longest wait for the program to start or to make progress, and for a command")
+	f.DurationVar(&o.recovery, "recovery", 0, "time in which the program must resume after each fault; 0 turns that check off (default 2m, or a longer --timeout)")
 	f.StringVar(&o.junit, "junit", "", "write a JUnit report to this `file`")
 	f.StringVar(&o.html, "out", "", "write an HTML timeline to this `file`")
 	f.BoolVar(&o.json, "json", false, "print each run's result as a line of JSON")
@@ -85,7 +91,10 @@ func (o *options) complete() (err error) {
 	if !o.flags.Changed("output") && o.check == "" {
 		o.outputs = []string{"output"}
 	}
-	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances)
+	if !o.flags.Changed("recovery") {
+		o.recovery = max(defaultRecovery, o.timeout)
+	}
+	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances, true)
 	_, programErr := exec.LookPath(o.program[0])
 	if err := cmp.Or(o.checkCombinations(), checkRange("instances", o.instances, 32), checkRange("partitions", o.partitions, 100),
 		checkRange("rate", o.rate, 10_000), o.brokers.Validate(), faultsErr, programErr, o.parseSeeds()); err != nil {
@@ -125,6 +134,8 @@ func (o *options) checkCombinations() error {
 		return errors.New("the topics of --input and --output must differ")
 	case given("outage") && o.outage < time.Second:
 		return fmt.Errorf("--outage %v: want at least 1s", o.outage)
+	case o.recovery != 0 && o.recovery < minRecovery:
+		return fmt.Errorf("--recovery %v: want at least %v, or 0", o.recovery, minRecovery)
 	case o.file != "" && given("rate"):
 		return errors.New("give --file or --rate, not both")
 	case samefile.Is(o.file, o.html) || samefile.Is(o.file, o.junit) || samefile.Is(o.html, o.junit):

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/signal"
 	"strings"
@@ -46,11 +45,20 @@ func TestMain(m *testing.M) {
 //	weak                 uses acks=1
 //	filter               drops the ids that end with 7
 //	stall                stops after its first batch
+//	thread               lives on without working after an error
+//	backoff              exits 25 s after an error
+//	batch                commits every 5,000 records
+//	schema               drops records until it has read a schema
+//	http, careless-http  see relayOverHTTP
 //	producer             has no input, and with the prefix careless- reports records that have failed
 func program(mode string) error {
-	resp, err := http.Get(os.Getenv("SCHEMA_REGISTRY_URL") + "/subjects")
-	if err != nil || resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("registry: %v, %v", resp, err)
+	if strings.HasSuffix(mode, "http") {
+		return relayOverHTTP(mode != "http")
+	}
+	readSchema := func() error { return callHTTP("GET", os.Getenv("SCHEMA_REGISTRY_URL")+"/subjects", "", nil) }
+	schemaErr := readSchema()
+	if schemaErr != nil && mode != "schema" {
+		return schemaErr
 	}
 	dir, outputs := os.Getenv("CHAOS_DIR"), strings.Split(os.Getenv("CHAOS_OUTPUT"), ",")
 	opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
@@ -73,7 +81,7 @@ func program(mode string) error {
 		running, _ = signal.NotifyContext(ctx, syscall.SIGTERM)
 	}
 	client, err := kgo.NewClient(opts...)
-	for err == nil {
+	for uncommitted := 0; err == nil; {
 		input := client.PollFetches(running).Records()
 		if mode == "buffer" {
 			select {
@@ -91,7 +99,15 @@ func program(mode string) error {
 				output = append(output, &kgo.Record{Topic: outputs[int(r.Offset)%len(outputs)], Key: r.Key, Value: r.Value})
 			}
 		}
+		if schemaErr != nil {
+			output, schemaErr = nil, readSchema()
+		}
 		switch mode {
+		case "batch":
+			err = client.ProduceSync(ctx, output...).FirstErr()
+			if uncommitted += len(input); err == nil && uncommitted >= 5000 {
+				uncommitted, err = 0, client.CommitUncommittedOffsets(ctx)
+			}
 		case "early":
 			err = errors.Join(client.CommitRecords(ctx, input...), client.ProduceSync(ctx, output...).FirstErr())
 		case "share":
@@ -115,6 +131,13 @@ func program(mode string) error {
 				err = client.CommitRecords(ctx, input...)
 			}
 		}
+	}
+	switch mode {
+	case "thread":
+		client.Close()
+		time.Sleep(time.Hour)
+	case "backoff":
+		time.Sleep(25 * time.Second)
 	}
 	return err
 }

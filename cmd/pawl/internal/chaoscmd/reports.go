@@ -47,6 +47,7 @@ type junitCase struct {
 	Seconds float64       `xml:"time,attr"`
 	Failure *junitMessage `xml:"failure"`
 	Error   *junitMessage `xml:"error"`
+	Output  string        `xml:"system-out,omitempty"`
 }
 
 type junitMessage struct {
@@ -65,6 +66,8 @@ func writeJUnit(path, name string, results []result) error {
 		case verdictError:
 			c.Error = message
 			suite.Errors++
+		default:
+			c.Output = message.Details
 		}
 		suite.Cases = append(suite.Cases, c)
 	}
@@ -107,11 +110,7 @@ func drawRun(res result, in *faults.Injector, evidence []relay.Request) []timeli
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		chart = append(chart, timeline.Row{Name: name, Spans: rows[name]})
 	}
-	sections := []timeline.Section{{Heading: res.headline(), Text: legend, Rows: chart}}
-	if res.details() != "" {
-		sections = append(sections, timeline.Section{Heading: "Explanation", Text: res.details()})
-	}
-	return sections
+	return []timeline.Section{{Heading: res.headline(), Text: legend, Rows: chart}, {Heading: "Explanation", Text: res.details()}}
 }
 
 func drawRequest(r relay.Request) (row string, span timeline.Span) {

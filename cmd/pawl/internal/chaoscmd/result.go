@@ -32,7 +32,19 @@ type result struct {
 	WallMillis  int64             `json:"wall_ms"`
 	Repro       string            `json:"repro"`
 
+	StoppedAfter string   `json:"stopped_after,omitempty"` // the fault after which the program did not resume
+	StallMillis  *int64   `json:"longest_stall_ms"`        // null if it was not measured
+	Exits        []exit   `json:"exits"`
+	NotChecked   []string `json:"not_checked"`
+
 	sections []timeline.Section
+}
+
+// exit is the end of a process that was neither killed nor asked to stop.
+type exit struct {
+	Process  string `json:"process"`
+	AtMillis int64  `json:"at_ms"`
+	Status   string `json:"status"`
 }
 
 // newResult describes a run that has ended, with err if it has no verdict. It returns an error unless the run passed.
@@ -46,9 +58,15 @@ func (r *run) newResult(f findings, err error) (result, error) {
 	if unsupported := in.Relay.Unsupported(); unsupported != nil && len(f.output) == 0 && (err != nil || f.stall != "") {
 		err = errors.Join(err, unsupported)
 	}
-	if err == nil {
+	if r.stop != nil {
+		res.StoppedAfter = r.stop.fault.Name
+	} else if err == nil {
 		res.Missed = in.Missed
 	}
+	if stall := r.checker.LongestStall; stall != nil {
+		res.StallMillis = new(stall.Milliseconds())
+	}
+	res.Exits, res.NotChecked = r.exitsSoFar(), r.notChecked()
 	var faultLog string
 	for _, fault := range in.Injected {
 		res.Faults[fault.Name]++
@@ -58,6 +76,7 @@ func (r *run) newResult(f findings, err error) (result, error) {
 	switch {
 	case err != nil:
 		res.Verdict, res.Summary, res.Explanation = verdictError, err.Error(), r.lastOutput()
+		res.NotChecked = []string{"the program's correctness, because the run has no verdict"}
 		err = cli.Usage("%v", err) // for its exit code
 	case f.passed():
 		res.Verdict, res.Summary = verdictOK, r.summary(f)
@@ -76,6 +95,9 @@ func (r *run) newResult(f findings, err error) (result, error) {
 
 func (r *run) summary(f findings) string {
 	var parts []string
+	if f.stopped {
+		parts = append(parts, "stopped after "+r.stop.fault.Name)
+	}
 	for _, p := range f.problems {
 		parts = append(parts, fmt.Sprint(len(p.Records), " ", p.Label()))
 	}
@@ -138,10 +160,32 @@ func (res result) headline() string {
 }
 
 func (res result) details() string {
-	if res.Verdict != verdictViolation {
-		return res.Explanation
+	text := res.Explanation + res.observations()
+	if res.Verdict == verdictViolation {
+		text += "To repeat the fault schedule: " + res.Repro + "\n"
 	}
-	return res.Explanation + "To repeat the fault schedule: " + res.Repro + "\n"
+	return text
+}
+
+// observations is the part of the details that every verdict has.
+func (res result) observations() string {
+	const maxListedExits = 5
+	stall := "not measured"
+	if res.StallMillis != nil {
+		stall = fmt.Sprintf("%.1fs", float64(*res.StallMillis)/1000)
+	}
+	text := fmt.Sprintf("Longest stall after a fault: %s\nExits of the program by itself: %d\n", stall, len(res.Exits))
+	for i, e := range res.Exits {
+		if i == maxListedExits {
+			text += fmt.Sprintf("  and %d more\n", len(res.Exits)-i)
+			break
+		}
+		text += fmt.Sprintf("%8.3fs  %s: %s\n", float64(e.AtMillis)/1000, e.Process, e.Status)
+	}
+	if len(res.NotChecked) > 0 {
+		text += "Not checked:\n  " + strings.Join(res.NotChecked, "\n  ") + "\n"
+	}
+	return text
 }
 
 func (res result) print(w io.Writer, asJSON bool) error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,9 +14,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/admin"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/deployment"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
@@ -27,24 +27,34 @@ const maxEarlyExits = 3
 // run is one run.
 type run struct {
 	*options
-	progressMu  sync.Mutex
-	progress    io.Writer
-	dir         string // CHAOS_DIR
-	registryURL string
-	cluster     *localcluster.Cluster
-	injector    *faults.Injector
-	running     []*faults.Instance
+	progressMu sync.Mutex
+	progress   io.Writer
+	dir        string               // CHAOS_DIR
+	direct     deployment.Endpoints // for --setup, --filter and --check; they bypass the relay
+	cluster    *deployment.Deployment
+	injector   *faults.Injector
+	running    []*faults.Instance
 
-	inputEnded atomic.Bool
-	exits      atomic.Int32         // of the program, by itself
-	printed    localcluster.LogTail // by the program and --setup
+	checker   recovery.Checker
+	stop      *stop               // or nil
+	unchecked map[string][]string // by reason, the faults after which recovery could not be checked
+
+	inputEnded, awaitingRecovery atomic.Bool
+	printed                      localcluster.LogTail // by the program and --setup
+
+	mu    sync.Mutex
+	fed   map[relay.Partition]int64 // the end of the acknowledged input
+	exits []exit
 }
 
 // runSeed returns an error unless the verdict is ok.
 func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (result, error) {
-	r := &run{options: o, progress: progress}
-	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage,
+	r := &run{options: o, progress: progress, fed: map[relay.Partition]int64{}}
+	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage, Services: &faults.ServiceTraffic{},
 		HasInput: func() bool { return !r.inputEnded.Load() }}
+	if o.recovery > 0 {
+		r.requireRecovery(ctx)
+	}
 	r.logf("seed %d", seed)
 	found, err := r.execute(ctx)
 	if ctx.Err() != nil {
@@ -71,23 +81,10 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		return found, err
 	}
 
-	// The registry has a node of its own, because clients seldom retry its requests.
-	registryNode, err := startCluster(ctx, localcluster.Config{Nodes: 1}, filepath.Join(root, "registry"))
-	if err != nil {
+	if r.cluster, err = deployment.Start(ctx, r.brokers, root); err != nil {
 		return found, err
 	}
-	defer registryNode.Close()
-	registry, err := admin.Start(registryNode.Nodes[0].Broker(), admin.Addresses{Registry: "127.0.0.1:0"}, admin.Config{}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return found, err
-	}
-	defer registry.Close()
-	r.registryURL = "http://" + registry.Registry
-
-	if r.cluster, err = startCluster(ctx, r.brokers, filepath.Join(root, "cluster")); err != nil {
-		return found, err
-	}
-	r.injector.Cluster = r.cluster
+	r.injector.Cluster = r.cluster.Cluster
 	defer func() {
 		for _, i := range r.running {
 			i.Crash()
@@ -96,6 +93,11 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		r.injector.Relay.Close()
 		err = errors.Join(err, r.cluster.Close())
 	}()
+	serving, stopServing := context.WithCancel(ctx)
+	defer stopServing()
+	if r.direct, err = r.cluster.Serve(serving, r.cluster.Addrs(), func(localcluster.Service) bool { return false }); err != nil {
+		return found, err
+	}
 	if err := r.prepare(ctx); err != nil {
 		return found, err
 	}
@@ -110,18 +112,6 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		err = injectErr
 	}
 	return found, err
-}
-
-func startCluster(ctx context.Context, cfg localcluster.Config, dir string) (*localcluster.Cluster, error) {
-	cfg.Settings = append([]string{"pawl.monitor.interval.ms=0", "share.coordinator.state.topic.num.partitions=3"}, cfg.Settings...)
-	c, err := localcluster.New(ctx, cfg, localcluster.Loopback(dir))
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Restart(); err != nil {
-		return nil, errors.Join(err, c.Close())
-	}
-	return c, nil
 }
 
 // prepare creates the topics and runs --setup.
@@ -171,7 +161,7 @@ func (r *run) startProgram(ctx context.Context) error {
 		if missing != lastMissing { // each stage has the whole timeout
 			lastMissing, start = missing, time.Now()
 		}
-		if exits := int(r.exits.Load()); exits >= maxEarlyExits*r.instances {
+		if exits := len(r.exitsSoFar()); exits >= maxEarlyExits*r.instances {
 			return fmt.Errorf("%s exited %d times without %s", r.program[0], exits, missing)
 		}
 		if time.Since(start) > r.timeout {
@@ -186,15 +176,27 @@ func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int
 	sockets, closeSockets := context.WithCancel(context.Background())
 	defer closeSockets()
 	brokers, err := client.Listen(sockets, r.cluster.Addrs())
+	var endpoints deployment.Endpoints
+	if err == nil { // with a proxy of its own, the Kafka requests made for a process are known to be its own
+		endpoints, err = r.cluster.Serve(sockets, brokers, r.injector.Services.Fails)
+	}
 	if err == nil {
-		env := append(r.environment(brokers), fmt.Sprint("CHAOS_INSTANCE=", instance))
+		env := append(r.environment(endpoints), fmt.Sprint("CHAOS_INSTANCE=", instance))
 		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, r.printer(client.Name)), errors.New("exit status 0"))
 	}
 	if ctx.Err() == nil && !client.IsClosed() {
 		fmt.Fprintf(&r.printed, "%s exited: %v\n", client.Name, err)
-		r.exits.Add(1)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.exits = append(r.exits, exit{client.Name, r.injector.Relay.Now().Milliseconds(), err.Error()})
 	}
 	return err
+}
+
+func (r *run) exitsSoFar() []exit {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append([]exit{}, r.exits...)
 }
 
 // stopProgram sends SIGTERM to all instances, and kills those that outlast the grace period or ctx.
@@ -233,6 +235,9 @@ func (r *run) feedAndInject(ctx context.Context) error {
 
 func (r *run) inject(ctx context.Context) error {
 	err := r.injector.Inject(ctx, r.duration, r.faults)
+	if r.stop != nil {
+		return nil // finish reports it
+	}
 	if err == nil && len(r.injector.Injected) == 0 {
 		return fmt.Errorf("the faults %w in %v; raise --duration", faults.ErrNoEffect, r.duration)
 	}
@@ -243,15 +248,15 @@ func (r *run) inject(ctx context.Context) error {
 func (r *run) shell(ctx context.Context, command string, output func(line string)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, fmt.Errorf("still running after --timeout %v", r.timeout))
 	defer cancel()
-	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.cluster.Addrs()), output)
+	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.direct), output)
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-func (r *run) environment(brokers []string) []string {
-	list := strings.Join(brokers, ",")
+func (r *run) environment(e deployment.Endpoints) []string {
+	list := strings.Join(e.Brokers, ",")
 	return []string{
 		"KAFKA_BOOTSTRAP_SERVERS=" + list, "PAWL_BROKERS=" + list,
-		"SCHEMA_REGISTRY_URL=" + r.registryURL, "PAWL_REGISTRY=" + r.registryURL,
+		"SCHEMA_REGISTRY_URL=" + e.RegistryURL, "PAWL_REGISTRY=" + e.RegistryURL, "KAFKA_REST_URL=" + e.ProxyURL,
 		"CHAOS_INPUT=" + strings.Join(r.inputs, ","), "CHAOS_OUTPUT=" + strings.Join(r.outputs, ","), "CHAOS_DIR=" + r.dir,
 		"PAWL_COMMAND_CONFIG=", // the user's is for another cluster
 	}

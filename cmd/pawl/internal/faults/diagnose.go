@@ -82,6 +82,9 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 	if in.isDuring("graceful-restart", commit) {
 		cause = "Its offset was committed during a shutdown. Finish the batch and flush first, and set enable.auto.commit=false, or closing the consumer commits."
 	}
+	if produce == nil && fetch != nil && (in.isDuring("registry-outage", fetch) || in.isDuring("proxy-outage", commit)) {
+		return "The application skipped it while HTTP requests were failing. After status 503, retry or exit without committing."
+	}
 	if produce == nil {
 		return NeverProduced + " The application or its client dropped it, or ended before sending it.\n" + cause
 	}

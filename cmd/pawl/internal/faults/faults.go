@@ -23,6 +23,7 @@ type kind struct {
 	once              bool // it is only in the first round
 	needsInstance     bool
 	minNodes          int
+	service           localcluster.Service // that it fails; see failUsedServices
 }
 
 var kinds = map[string]kind{
@@ -42,6 +43,9 @@ var kinds = map[string]kind{
 	"lost-ack":           {inject: loseAcks, shortest: time.Second, longest: 3 * time.Second},
 	"partition":          {inject: isolateLeader, shortest: 2 * time.Second, longest: 6 * time.Second, minNodes: 2},
 	"power-failure":      {inject: cutPower, shortest: time.Second, longest: 2 * time.Second},
+
+	"proxy-outage":    {inject: failProxy, service: localcluster.Proxy},
+	"registry-outage": {inject: failRegistry, service: localcluster.Registry},
 }
 
 // choose returns the candidate that pick selects, and false if there is none.

@@ -44,6 +44,12 @@ type Injector struct {
 	HasInput func() bool
 	// Outage is the length of that fault. The default is defaultOutage, or the duration of a shorter schedule.
 	Outage time.Duration
+	// Services is nil if the cluster has no HTTP services.
+	Services *ServiceTraffic
+	// BeforeFaults and AfterFault may be nil. The schedule waits for them, and ends if AfterFault returns an error.
+	// The cluster is healthy when they are called.
+	BeforeFaults func()
+	AfterFault   func(Fault) error
 
 	// Injected lists the faults that have found a target.
 	Injected []Fault
@@ -66,7 +72,7 @@ type Fault struct {
 func Names() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // Select checks the arguments of Inject for a number of nodes and instances, and returns the faults to inject.
-func Select(duration time.Duration, names []string, nodes, instances int) ([]string, error) {
+func Select(duration time.Duration, names []string, nodes, instances int, hasServices bool) ([]string, error) {
 	if duration < minDuration {
 		return nil, fmt.Errorf("%v is too short for a fault, want at least %v", duration, minDuration)
 	}
@@ -76,6 +82,8 @@ func Select(duration time.Duration, names []string, nodes, instances int) ([]str
 			return fmt.Errorf("unknown fault %q, want one of %s", name, strings.Join(Names(), ", "))
 		case k.needsInstance && instances == 0:
 			return fmt.Errorf("the fault %s needs an instance of the application; start one with Cluster.Run", name)
+		case k.service != "" && !hasServices:
+			return fmt.Errorf("the fault %s needs the HTTP services of pawl chaos", name)
 		case nodes < k.minNodes:
 			return fmt.Errorf("the fault %s needs several nodes, at least %d", name, k.minNodes)
 		}
@@ -94,7 +102,7 @@ func Select(duration time.Duration, names []string, nodes, instances int) ([]str
 
 // Inject injects the named faults, or all that apply, one at a time. It then waits until the cluster is healthy.
 func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []string) error {
-	selected, err := Select(duration, names, len(in.Cluster.Nodes), len(in.instances))
+	selected, err := Select(duration, names, len(in.Cluster.Nodes), len(in.instances), in.Services != nil)
 	if err != nil {
 		return err
 	}
@@ -113,13 +121,9 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 			in.Missed[name] = "the duration is too short for it"
 		}
 	}
-	j.delayUntil(in.isWorking)
-	for _, j.step = range steps {
-		if err := j.runStep(); err != nil {
-			return err
-		}
+	if err := j.runSteps(steps, selected); err != nil {
+		return err
 	}
-	j.sleepUntil(duration)
 	maps.DeleteFunc(in.Missed, func(name, _ string) bool { return j.achieved[name] })
 	if err := in.Cluster.AwaitHealthy(); err != nil {
 		return err
@@ -188,8 +192,32 @@ type injection struct {
 	origin   time.Duration   // the start of the schedule on the relay's clock, plus all delays
 	achieved map[string]bool // the faults that have met their situation
 
+	failedServices []localcluster.Service
+
 	missed    string // why the current attempt has achieved nothing
 	retriable bool
+}
+
+func (j *injection) runSteps(steps []step, selected []string) error {
+	if j.BeforeFaults != nil {
+		j.BeforeFaults()
+	}
+	j.await(maxDelay, func() bool { return j.isWorking() || !j.HasInput() })
+	j.origin = j.Relay.Now()
+	for _, next := range steps {
+		if err := j.failUsedServices(selected); err != nil {
+			return err
+		}
+		j.step = next
+		if err := j.runStep(); err != nil {
+			return err
+		}
+	}
+	if err := j.failUsedServices(selected); err != nil {
+		return err
+	}
+	j.sleepUntil(j.duration)
+	return nil
 }
 
 // runStep repeats an aimed fault whose situation has passed too soon.
@@ -220,17 +248,30 @@ func (j *injection) attempt() error {
 	}
 	start := j.Relay.Now()
 	j.origin, j.missed, j.retriable = start-j.start, "", false
-	j.Logf("%s for %v", j.fault, j.end-j.start)
+	if j.end > j.start {
+		j.Logf("%s for %v", j.fault, j.end-j.start)
+	} else {
+		j.Logf("%s", j.fault)
+	}
 	effect, err := kinds[j.fault].inject(j)
 	j.Relay.SetRule(nil)
 	if err := cmp.Or(j.ctx.Err(), err); err != nil {
 		return err
 	}
-	if effect != "" {
-		j.Injected = append(j.Injected, Fault{j.fault, effect, start, j.Relay.Now()})
-	}
 	j.Logf("  %s", cmp.Or(effect, "found no target"))
-	return nil
+	if effect == "" {
+		return nil
+	}
+	fault := Fault{j.fault, effect, start, j.Relay.Now()}
+	j.Injected = append(j.Injected, fault)
+	if j.AfterFault == nil {
+		return nil
+	}
+	if err := j.Cluster.AwaitHealthy(); err != nil {
+		return err
+	}
+	j.elapsed.Store(int64(j.end))
+	return j.AfterFault(fault)
 }
 
 // miss notes that an aimed fault has not found its situation. It returns the results of such a fault.

@@ -100,12 +100,13 @@ func (i *Instance) newClient() *relay.Client {
 	return i.injector.Relay.NewClient(fmt.Sprintf("%s#%d", i.name, i.processes.Add(1)))
 }
 
-func (i *Instance) owns(c *relay.Client) bool { return strings.HasPrefix(c.Name, i.name+"#") }
+// Owns reports whether a client is one of the instance's processes.
+func (i *Instance) Owns(c *relay.Client) bool { return strings.HasPrefix(c.Name, i.name+"#") }
 
 // instanceOf returns nil for a client of the test itself. A relay's rule may call it.
 func (in *Injector) instanceOf(c *relay.Client) *Instance {
 	for _, i := range in.instances {
-		if i.owns(c) {
+		if i.Owns(c) {
 			return i
 		}
 	}
@@ -155,7 +156,7 @@ func (i *Instance) isSettled() bool {
 	joined, rebalancing := current.GroupState()
 	return !rebalancing && !current.IsClosed() && !slices.ContainsFunc(i.injector.Relay.Clients(), func(c *relay.Client) bool {
 		hasJoined, _ := c.GroupState()
-		return i.owns(c) && (c.HasConnected() && !current.HasConnected() || hasJoined && !joined)
+		return i.Owns(c) && (c.HasConnected() && !current.HasConnected() || hasJoined && !joined)
 	})
 }
 

@@ -31,6 +31,7 @@ func newSchedule(seed, index uint64, duration time.Duration, names []string) (st
 		return (low + time.Duration(rng.Int64N(int64(high-low)+1))).Truncate(time.Millisecond)
 	}
 	round := slices.Compact(slices.Sorted(slices.Values(names)))
+	round = slices.DeleteFunc(round, func(name string) bool { return kinds[name].service != "" })
 	var now time.Duration
 	for len(round) > 0 {
 		rng.Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })

@@ -35,6 +35,9 @@ func TestScheduleDependsOnlyOnSeedIndexAndSetOfFaults(t *testing.T) {
 func TestHalfAMinuteHasEveryAimedFaultAndAMinuteEveryFault(t *testing.T) {
 	for seed := range uint64(200) {
 		for name, k := range kinds {
+			if k.service != "" {
+				continue // it follows the first use of its service
+			}
 			duration := time.Minute
 			if k.aimed {
 				duration /= 2

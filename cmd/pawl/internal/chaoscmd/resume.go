@@ -1,0 +1,126 @@
+package chaoscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+)
+
+// This file connects package recovery to a run.
+
+// stop is a fault after which the program has not resumed.
+type stop struct {
+	fault faults.Fault
+	*recovery.Stopped
+}
+
+func (s *stop) explain() string {
+	return fmt.Sprintf("The program did not resume within %v of this fault:\n%8.3fs  %s: %s\n  %s\n"+
+		"Look for a thread that has ended or hangs while its process lives on. If the program is only slow, raise --recovery.\n",
+		s.Waited.Truncate(time.Second), s.fault.Start.Seconds(), s.fault.Name, s.fault.Effect, strings.Join(s.Symptoms, "\n  "))
+}
+
+// requireRecovery makes the injector wait for the program after each fault.
+func (r *run) requireRecovery(ctx context.Context) {
+	r.checker = recovery.Checker{Allowance: r.recovery, Observe: r.snapshot,
+		LacksOutput: func(partitions []recovery.Partition) (bool, error) { return r.lacksOutput(ctx, partitions) }}
+	r.unchecked = map[string][]string{}
+	r.injector.BeforeFaults = func() {
+		r.awaitingRecovery.Store(true)
+		defer r.awaitingRecovery.Store(false)
+		r.checker.Calibrate(ctx)
+	}
+	r.injector.AfterFault = func(fault faults.Fault) error {
+		r.awaitingRecovery.Store(true)
+		defer r.awaitingRecovery.Store(false)
+		const noticeTime = 15 * time.Second
+		defer time.AfterFunc(noticeTime, func() { r.logf("  waiting up to %v for the program to resume (--recovery)", r.recovery) }).Stop()
+		reason, err := r.checker.Await(ctx)
+		if stopped, ok := errors.AsType[*recovery.Stopped](err); ok {
+			r.stop = &stop{fault, stopped}
+		}
+		if reason != "" && !slices.Contains(r.unchecked[reason], fault.Name) {
+			r.unchecked[reason] = append(r.unchecked[reason], fault.Name)
+		}
+		return err
+	}
+}
+
+func (r *run) snapshot() recovery.Snapshot {
+	r.injector.ExpireSessions()
+	s := recovery.Snapshot{Time: r.injector.Relay.Now(), InputEnded: r.inputEnded.Load(), Instances: make([]recovery.Instance, r.instances)}
+	indexes := map[*relay.Client]int{}
+	for _, c := range r.injector.Relay.Clients() {
+		indexes[c] = slices.IndexFunc(r.running, func(i *faults.Instance) bool { return i.Owns(c) })
+		earlier, a := s.Instances[indexes[c]], c.Activity()
+		hasJoined := a.Confirmed > 0 && !c.IsClosed()
+		a.Wrote, a.Fetched, a.Confirmed = max(a.Wrote, earlier.Wrote), max(a.Fetched, earlier.Fetched), max(a.Confirmed, earlier.Confirmed)
+		a.IsMember = a.IsMember && !c.IsClosed()
+		s.Instances[indexes[c]] = recovery.Instance{Process: c.Name, HasJoined: hasJoined, Activity: a}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, topic := range r.inputs {
+		for index := range int32(r.partitions) {
+			p := relay.Partition{Topic: topic, Index: index}
+			at := r.injector.Relay.Position(p)
+			s.Partitions = append(s.Partitions, recovery.Partition{Partition: p, End: max(r.fed[p], at.Fetched),
+				Fetched: at.Fetched, Committed: at.Committed, Reader: indexes[at.Reader]})
+		}
+	}
+	return s
+}
+
+// lacksOutput implements recovery.Checker.LacksOutput. Without output topics, it has to assume the worst.
+func (r *run) lacksOutput(ctx context.Context, partitions []recovery.Partition) (bool, error) {
+	if len(r.outputs) == 0 {
+		return true, nil
+	}
+	var f findings
+	if err := r.readInput(ctx, &f); err != nil && !errors.Is(err, errNoneSelected) {
+		return false, err
+	}
+	output, _, err := r.read(r.outputs, 0)
+	isOutside := func(record *kgo.Record) bool {
+		return !slices.ContainsFunc(partitions, func(p recovery.Partition) bool {
+			return p.Topic == record.Topic && p.Index == record.Partition && p.Committed <= record.Offset && record.Offset < p.End
+		})
+	}
+	return r.compare(f.expected, output, isOutside).counts[compare.Unprocessed] > 0, err
+}
+
+// notChecked lists what the verdict of a run leaves open.
+func (r *run) notChecked() []string {
+	list := []string{}
+	addIf := func(condition bool, text string) {
+		if condition {
+			list = append(list, text)
+		}
+	}
+	addIf(r.recovery == 0, "recovery after each fault (--recovery)")
+	addIf(r.checker.ByFetches, "recovery of more than fetching, which a client may do by itself: the program rarely commits or produces")
+	for _, reason := range slices.Sorted(maps.Keys(r.unchecked)) {
+		list = append(list, fmt.Sprintf("recovery after %s: %s", strings.Join(r.unchecked[reason], ", "), reason))
+	}
+	hasOutputs := len(r.outputs) > 0
+	addIf(!hasOutputs, "output topics (--output)")
+	addIf(hasOutputs && r.expect != exactlyOnce, "duplicates (--expect exactly-once)")
+	addIf(hasOutputs && !r.ordered, "order (--ordered)")
+	addIf(r.check == "" || r.stop != nil, "effects outside the output topics (--check)")
+	omitted := slices.DeleteFunc(faults.Names(), func(name string) bool {
+		return slices.ContainsFunc(r.injector.Injected, func(f faults.Fault) bool { return f.Name == name })
+	})
+	addIf(len(omitted) > 0, "faults that were not injected: "+strings.Join(omitted, ", "))
+	return list
+}

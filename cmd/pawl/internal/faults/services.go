@@ -1,0 +1,89 @@
+package faults
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+)
+
+// ServiceTraffic counts the application's requests to the HTTP services, and fails them during an outage. It is safe
+// for concurrent use.
+type ServiceTraffic struct {
+	mu       sync.Mutex
+	requests map[localcluster.Service]int
+	down     localcluster.Service // or ""
+}
+
+// Fails counts a request, and reports whether it must fail.
+func (s *ServiceTraffic) Fails(service localcluster.Service) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.requests == nil {
+		s.requests = map[localcluster.Service]int{}
+	}
+	s.requests[service]++
+	return s.down == service
+}
+
+func (s *ServiceTraffic) count(service localcluster.Service) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.requests[service]
+}
+
+func (s *ServiceTraffic) setDown(service localcluster.Service) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.down = service
+}
+
+// failUsedServices injects the outage of each service once the application has used it. These faults are not in the
+// schedule, which is thus the same for all applications.
+func (j *injection) failUsedServices(selected []string) error {
+	for _, name := range selected {
+		service := kinds[name].service
+		if service == "" || slices.Contains(j.failedServices, service) || j.Services.count(service) == 0 {
+			continue
+		}
+		j.failedServices = append(j.failedServices, service)
+		j.step = step{fault: name, start: j.end, end: j.end, pick: j.Seed}
+		if err := j.runStep(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failService exposes a program that skips a record, or stops, when an HTTP request fails.
+func failService(j *injection, service localcluster.Service) (string, error) {
+	const (
+		cacheTime = 2 * time.Second // without a request, after which the program is assumed to cache the responses
+		length    = 8 * time.Second // from the first request; it outlasts the default retries of Confluent's clients
+	)
+	j.Services.setDown(service)
+	defer j.Services.setDown("")
+	before := j.Services.count(service)
+	isHit := func() bool { return j.Services.count(service) > before }
+	j.delay(cacheTime, isHit)
+	var restarted string
+	if !isHit() {
+		for _, i := range j.runningInstances() {
+			i.Crash()
+			i.start()
+		}
+		restarted = ", after crashing every instance to empty its cache"
+		j.delayUntil(isHit)
+	}
+	if !isHit() {
+		j.miss(fmt.Sprintf("no process sent a request to the %s, even after a restart", service))
+		return "crashed every instance to empty its cache", nil
+	}
+	j.delay(length, never)
+	return fmt.Sprintf("failed the requests to the %s with status 503 for %v%s", service, length, restarted), nil
+}
+
+func failRegistry(j *injection) (string, error) { return failService(j, localcluster.Registry) }
+func failProxy(j *injection) (string, error)    { return failService(j, localcluster.Proxy) }

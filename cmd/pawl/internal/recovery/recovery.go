@@ -1,0 +1,175 @@
+// Package recovery checks that a program resumes after each fault of pawl chaos.
+//
+// The checker sees only requests, and a client library goes on retrying, committing and prefetching for a while after
+// the thread that used it has died. Two things therefore count as evidence: the commit of a record that arrived after
+// the fault, and any work later than echoTime after the fault. The checker requires only the kind of work that the
+// program has shown before the first fault.
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+)
+
+const (
+	pollInterval = 100 * time.Millisecond
+	// echoTime outlasts the default auto.commit.interval.ms and the backoffs of retries.
+	echoTime = 7 * time.Second
+	// inputTime is how long a partition without pending records may take to get one.
+	inputTime = 3 * time.Second
+	// maxCalibration bounds the observation before the first fault.
+	maxCalibration = 30 * time.Second
+	// maxFill bounds the wait for enough input to fill the program's batch.
+	maxFill = 2 * time.Minute
+)
+
+// Snapshot is the state of a program. All snapshots of a run list the same partitions and instances in the same order.
+type Snapshot struct {
+	Time       time.Duration
+	Partitions []Partition // of the input
+	Instances  []Instance
+	InputEnded bool
+}
+
+// Partition is the state of an input partition.
+type Partition struct {
+	relay.Partition
+	End, Fetched, Committed int64
+	Reader                  int // the index of the instance that last fetched from it
+}
+
+// Instance is the state of an instance.
+type Instance struct {
+	Process        string // the name of the current one
+	HasJoined      bool   // the current process has been a member of a group
+	relay.Activity        // the times are the latest of all its processes
+}
+
+// Stopped is the error for a program that has not resumed.
+type Stopped struct {
+	Waited     time.Duration
+	Symptoms   []string
+	HasBacklog bool // an input partition has stalled
+}
+
+func (s *Stopped) Error() string { return strings.Join(s.Symptoms, "; ") }
+
+// Checker checks one run.
+type Checker struct {
+	Allowance time.Duration
+	Observe   func() Snapshot
+	// LacksOutput reports whether output may be missing for a record from Committed to End of these partitions.
+	LacksOutput func([]Partition) (bool, error)
+
+	// ByFetches is set once the program has gone without writes although it was working. Its fetches then count as work.
+	ByFetches bool
+	// LongestStall is the longest time from the end of a fault until work went on in every partition. It is nil if that
+	// was never measured.
+	LongestStall *time.Duration
+
+	batch     int64 // a number of pending records that is known to make the program work
+	members   int   // the most instances that have had HasJoined at once
+	producers int   // for a program without input, the instances that are known to keep producing
+}
+
+// Calibrate observes the program before the first fault. It waits for work twice, since a program may treat its first
+// record specially.
+func (c *Checker) Calibrate(ctx context.Context) {
+	start := c.Observe()
+	for range 2 {
+		w := c.newWait()
+		for !w.isSettled() && !w.now.InputEnded && w.now.Time-start.Time < maxCalibration && ctx.Err() == nil {
+			w.poll()
+		}
+		c.batch = 0
+		for _, p := range w.now.Partitions {
+			c.batch += p.End
+		}
+		c.producers = w.workers(start.Time - w.start.Time)
+		if !w.isSettled() || w.workers(0) == 0 {
+			c.ByFetches = len(start.Partitions) > 0
+			return
+		}
+	}
+}
+
+// isSettled reports whether the program has dealt with its input, or without input has produced, while nothing failed.
+func (w *wait) isSettled() bool {
+	if len(w.now.Partitions) == 0 {
+		return w.workers(0) > 0
+	}
+	return len(w.stalledPartitions(time.Second)) == 0
+}
+
+// Await waits until the program has resumed after a fault that has just ended, and otherwise returns a *Stopped.
+// If it cannot tell, unchecked says why.
+func (c *Checker) Await(ctx context.Context) (unchecked string, err error) {
+	w := c.newWait()
+	for ; ctx.Err() == nil; w.poll() {
+		stalled, absent := w.stalledPartitions(echoTime), w.absentMembers()
+		silent := len(w.now.Partitions) == 0 && w.workers(inputTime) < c.producers
+		resumed := len(stalled) == 0 && len(absent) == 0 && !silent
+		starved := len(stalled) > 0 && len(absent) == 0 && w.mayAwaitInput(stalled)
+		switch {
+		case resumed && w.workers(0) > 0:
+			c.noteStall(w.stall)
+			return "", nil
+		case resumed:
+			return "the program had no work", nil
+		case starved && (w.elapsed() >= maxFill || w.now.InputEnded):
+			return "too little input was left to tell a stop from a wait for a full batch", nil
+		case starved || w.elapsed() < c.Allowance: // keep waiting
+		case silent:
+			return w.judgeProducers()
+		default:
+			return w.judgeConsumers(stalled, absent)
+		}
+	}
+	return "", ctx.Err()
+}
+
+func (c *Checker) noteStall(stall time.Duration) {
+	if c.LongestStall == nil || stall > *c.LongestStall {
+		c.LongestStall = &stall
+	}
+}
+
+// judgeProducers decides on a program without input, which may simply have finished.
+func (w *wait) judgeProducers() (unchecked string, err error) {
+	var symptoms []string
+	for _, i := range w.now.Instances {
+		if i.WriteFailed && !w.hasWorked(i, inputTime) {
+			symptoms = append(symptoms, i.Process+" is running, but has produced nothing since a Produce failed")
+		}
+	}
+	w.noteStall(w.elapsed())
+	if len(symptoms) > 0 {
+		return "", &Stopped{w.elapsed(), symptoms, false}
+	}
+	w.producers = w.workers(inputTime)
+	return fmt.Sprintf("an instance produced nothing for %v, and may have either finished or stopped", w.Allowance), nil
+}
+
+func (w *wait) judgeConsumers(stalled []int, absent []string) (unchecked string, err error) {
+	symptoms := absent
+	var overdue []Partition
+	for _, index := range stalled {
+		p := w.now.Partitions[index]
+		symptoms = append(symptoms, fmt.Sprintf("%s/%d has made no progress: it ends at offset %d, and is committed up to %d", p.Topic, p.Index, p.End, p.Committed))
+		p.End = w.recent[0].Partitions[index].End // later records may be on their way
+		overdue = append(overdue, p)
+	}
+	if len(absent) == 0 {
+		lacks, err := w.LacksOutput(overdue)
+		if err != nil || !lacks {
+			w.ByFetches = true
+			return "the pending records needed no further output", err
+		}
+	}
+	w.noteStall(w.elapsed())
+	return "", &Stopped{w.elapsed(), symptoms, len(stalled) > 0}
+}

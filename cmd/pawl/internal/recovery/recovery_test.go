@@ -1,0 +1,189 @@
+package recovery
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const forever = 1000 * time.Hour
+
+// habits describes a correct consumer.
+type habits struct {
+	partitions, instances int
+	recordTime            time.Duration // to process one record; each partition gets one in each pollInterval
+	commitRecords         int64         // it commits once it has processed this many records
+	commitInterval        time.Duration // and this time has passed
+	outputEvery           int64         // of the records, or 0 for a sink
+	pause                 time.Duration // after a fault
+}
+
+func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
+
+func drawHabits(rng *rand.Rand) habits {
+	return habits{
+		partitions: pick(rng, 1, 3, 6), instances: pick(rng, 1, 2, 4),
+		recordTime:     pick(rng, 0, 0, 200*time.Millisecond, 5*time.Second),
+		commitRecords:  pick[int64](rng, 1, 1, 100, 5000, 1e9),
+		commitInterval: pick(rng, 0, 0, 5*time.Second, 30*time.Second, 10*time.Minute),
+		outputEvery:    pick[int64](rng, 0, 1, 1, 20),
+		pause:          pick(rng, 0, 45*time.Second, 80*time.Second),
+	}
+}
+
+// model is a program whose client prefetches, heartbeats and commits in the background, like librdkafka.
+type model struct {
+	habits
+	Snapshot
+	start      time.Time
+	processed  []int64         // by partition
+	blocked    []time.Duration // by partition, until when it is not processed
+	busy       []time.Duration // by instance, until when
+	lastCommit []time.Duration // by instance
+	hasLeft    int             // the instance that has left its group, or -1
+}
+
+func newModel(h habits) (*model, *Checker) {
+	m := &model{habits: h, start: time.Now(), hasLeft: -1, processed: make([]int64, h.partitions), blocked: make([]time.Duration, h.partitions),
+		busy: make([]time.Duration, h.instances), lastCommit: make([]time.Duration, h.instances)}
+	m.Instances, m.Partitions = make([]Instance, h.instances), make([]Partition, h.partitions)
+	for p := range m.Partitions {
+		m.Partitions[p].Reader = p % h.instances
+	}
+	return m, &Checker{Allowance: 2 * time.Minute, Observe: m.observe, LacksOutput: func([]Partition) (bool, error) { return true, nil }}
+}
+
+func (m *model) observe() Snapshot {
+	for m.Time < time.Since(m.start) {
+		m.Time += pollInterval
+		for i := range m.Instances {
+			m.step(i)
+		}
+	}
+	return Snapshot{m.Time, append([]Partition{}, m.Partitions...), append([]Instance{}, m.Instances...), m.InputEnded}
+}
+
+func (m *model) step(i int) {
+	instance := &m.Instances[i]
+	if instance.IsMember = i != m.hasLeft; instance.IsMember {
+		instance.Confirmed, instance.HasJoined = m.Time, true
+	}
+	var own []int
+	var uncommitted int64
+	for index := range m.Partitions {
+		p := &m.Partitions[index]
+		if p.Reader != i {
+			continue
+		}
+		if !m.InputEnded {
+			p.End++
+			p.Fetched, instance.Fetched = p.End, m.Time
+		}
+		for m.processed[index] < p.End && m.Time >= max(m.busy[i], m.blocked[index]) { // a slow one starves its later partitions
+			m.processed[index]++
+			m.busy[i] = m.Time + m.recordTime
+			if m.outputEvery > 0 && m.processed[index]%m.outputEvery == 0 {
+				instance.Wrote = m.Time
+			}
+		}
+		own, uncommitted = append(own, index), uncommitted+m.processed[index]-p.Committed
+	}
+	if uncommitted >= m.commitRecords && m.Time >= m.lastCommit[i]+m.commitInterval {
+		for _, index := range own {
+			m.Partitions[index].Committed = m.processed[index]
+		}
+		instance.Wrote, m.lastCommit[i] = m.Time, m.Time
+	}
+}
+
+func forSeeds(t *testing.T, test func(t *testing.T, rng *rand.Rand)) {
+	for seed := range uint64(300) {
+		synctest.Test(t, func(t *testing.T) { test(t, rand.New(rand.NewPCG(seed, 0))) })
+	}
+}
+
+func TestCorrectProgramsResume(t *testing.T) {
+	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		m, c := newModel(drawHabits(rng))
+		c.Calibrate(t.Context())
+		for fault := range 4 {
+			for i := range m.busy {
+				m.busy[i] = m.Time + m.pause
+			}
+			m.InputEnded = fault == 3
+			if _, err := c.Await(t.Context()); err != nil {
+				t.Fatalf("%+v after fault %d: %v", m.habits, fault, err)
+			}
+		}
+		isPrompt := m.commitRecords == 1 && m.commitInterval == 0 && m.recordTime == 0
+		if isPrompt && (*c.LongestStall-m.pause).Abs() > pollInterval {
+			t.Errorf("%+v: the longest stall is %v", m.habits, *c.LongestStall)
+		}
+	})
+}
+
+func TestStoppedProgramsAreCaught(t *testing.T) {
+	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		h := drawHabits(rng)
+		h.commitRecords, h.commitInterval = 1, pick(rng, 0, 5*time.Second)
+		bug := pick(rng, "dead thread", "closed consumer", "paused partition")
+		if bug == "paused partition" {
+			h.recordTime = 0 // a slow program may neglect a partition
+		}
+		m, c := newModel(h)
+		m.hasLeft = pick(rng, -1, 1) // the second instance may join late
+		c.Calibrate(t.Context())
+		m.hasLeft = -1
+		time.Sleep(time.Duration(1+rng.IntN(50)) * pollInterval)
+		m.observe()
+		switch bug {
+		case "paused partition":
+			m.blocked[0] = forever
+		case "closed consumer":
+			m.hasLeft = 0
+			for p := range m.Partitions {
+				m.Partitions[p].Reader = m.instances - 1
+			}
+			fallthrough
+		default:
+			m.busy[0] = forever
+		}
+		if unchecked, err := c.Await(t.Context()); !errors.As(err, new(*Stopped)) {
+			t.Fatalf("%s of %+v: got %q, %v", bug, h, unchecked, err)
+		}
+	})
+}
+
+func TestRecordsThatNeedNoOutputAreNoStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(habits{partitions: 1, instances: 1, commitRecords: 1})
+		c.LacksOutput = func([]Partition) (bool, error) { return false, nil }
+		c.Calibrate(t.Context())
+		m.commitInterval = forever
+		if unchecked, err := c.Await(t.Context()); unchecked == "" || err != nil {
+			t.Errorf("got %q, %v", unchecked, err)
+		}
+	})
+}
+
+func TestSilentProducerHasStoppedOnlyAfterAFailure(t *testing.T) {
+	for _, failed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var producer Instance
+			start, isSilent := time.Now(), false
+			c := Checker{Allowance: time.Minute, Observe: func() Snapshot {
+				if !isSilent {
+					producer.Wrote = time.Since(start)
+				}
+				return Snapshot{Time: time.Since(start), Instances: []Instance{producer}}
+			}}
+			c.Calibrate(t.Context())
+			isSilent, producer.WriteFailed = true, failed
+			if unchecked, err := c.Await(t.Context()); (err != nil) != failed || (unchecked == "") != failed {
+				t.Errorf("failed=%t: got %q, %v", failed, unchecked, err)
+			}
+		})
+	}
+}
