@@ -170,6 +170,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
 	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
+		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
 		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" \
 		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
 		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo
@@ -368,7 +369,7 @@ rapid: ## all property tests with fresh seeds, which it prints, and more cases t
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
 
-test-chaos: build ## lint and run the examples of pawl chaos from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint python java javascript")
+test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
 		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
 

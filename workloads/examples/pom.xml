@@ -7,6 +7,7 @@
   <packaging>pom</packaging>
   <modules>
     <module>chaos/java</module>
+    <module>chaos/junit</module>
     <module>connect</module>
     <module>flink</module>
     <module>pipeline</module>

@@ -23,7 +23,7 @@ const configDirVariable = "PAWL_CONFIG_DIR"
 
 // otherVariables are not settings, although they have the prefix PAWL_.
 var otherVariables = []string{
-	"PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_DIR", "PAWL_PROFILE", "PAWL_REGISTRY", configDirVariable,
+	"PAWL_BROKERS", "PAWL_COMMAND_CONFIG", "PAWL_CONTROL", "PAWL_CONTROL_TOKEN", "PAWL_DIR", "PAWL_PROFILE", "PAWL_REGISTRY", configDirVariable,
 }
 
 // secretsDir is where Kafka's image looks for the files that secretVariables name.

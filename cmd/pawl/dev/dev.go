@@ -20,6 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -43,7 +44,7 @@ func Command(a *cli.App) *cobra.Command {
 	var count int
 	var listen, dataDir string
 	var set []string
-	var asJSON, secure, verbose bool
+	var asJSON, secure, verbose, controlled, watchStdin bool
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a cluster on this machine",
@@ -58,15 +59,25 @@ Topics have up to three replicas. Data is kept in --data-dir and reused by the n
 The trash is off; to try pawl topic undelete, first run pawl cluster config --set pawl.trash.retention.ms=1d.
 
 --secure turns on TLS, SCRAM and ACLs. It generates certificates and two super users in DATA-DIR/security: admin, with
-client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLAIN, with kcat.conf for kcat -F.`, peerPortOffset, httpPortOffset),
+client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLAIN, with kcat.conf for kcat -F.
+
+--control starts a cluster for a test instead: in one process, on free loopback ports, and with temporary data. Once it is
+ready, it prints its addresses and a token, with which pawl fault or any HTTP client can inject faults.`, peerPortOffset, httpPortOffset),
 		Example: `  pawl dev
   pawl dev --secure
   pawl dev --nodes 5 --listen 127.0.0.1:19092 --data-dir /tmp/five
   pawl dev --chaos --seed 7
+  pawl dev --control --json --watch-stdin
   pawl dev --set auto.create.topics.enable=false`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			terminal.SurviveBrokenPipes()
+			if watchStdin {
+				cmd.SetContext(untilEOF(cmd.Context(), a.In))
+			}
+			if controlled {
+				return runControlled(a, cmd, localcluster.Config{Nodes: count, Settings: set}, asJSON)
+			}
 			nodes, err := planNodes(count, listen, dataDir)
 			if err != nil {
 				return err
@@ -111,8 +122,20 @@ client.properties for pawl and Java clients, and kcat, which logs in by SASL/PLA
 	flags.BoolVar(&secure, "secure", false, "require TLS, SCRAM and ACLs, with generated credentials")
 	flags.BoolVar(&asJSON, "json", false, "print the nodes' addresses as JSON")
 	flags.BoolVar(&verbose, "verbose", false, "print the nodes' whole log from the start")
+	flags.BoolVar(&controlled, "control", false, "run a temporary cluster on free ports, with an HTTP API that injects faults")
+	flags.BoolVar(&watchStdin, "watch-stdin", false, "stop when standard input ends, as a pipe does when the parent process dies")
 	chaosFlags.register(flags)
 	return cmd
+}
+
+// untilEOF returns a context that also ends with stdin.
+func untilEOF(parent context.Context, stdin io.Reader) context.Context {
+	ctx, cancel := context.WithCancelCause(parent)
+	go func() {
+		io.Copy(io.Discard, stdin) // an error ends it too
+		cancel(errors.New("standard input has ended; --watch-stdin needs a pipe that stays open"))
+	}()
+	return ctx
 }
 
 // cluster manages the processes of one `pawl dev`.

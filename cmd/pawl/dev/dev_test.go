@@ -212,6 +212,7 @@ func TestCommandLineThatMakesNoSense(t *testing.T) {
 		"--listen 127.0.0.1:65400":   "want a port",
 		"--seed 1":                   "need --chaos",
 		"--chaos --chaos-interval 0": "100ms to 24h",
+		"--control":                  "excludes --data-dir",
 		"surplus":                    "surplus",
 	} {
 		var out, errs bytes.Buffer

@@ -58,7 +58,7 @@ func planNodes(n int, listen, dataDir string) ([]node, error) {
 	}
 	lastPort := int(port) + httpPortOffset + n - 1
 	if port == 0 || lastPort > math.MaxUint16 {
-		return nil, cli.Usage("--listen %s: the ports up to %d are needed, want a port from 1 to %d", listen, lastPort, math.MaxUint16+1-httpPortOffset-n)
+		return nil, cli.Usage("--listen %s: the ports up to %d are needed, want a port from 1 to %d; for free ports, give --control instead", listen, lastPort, math.MaxUint16+1-httpPortOffset-n)
 	}
 	nodes := make([]node, n)
 	for i := range nodes {

@@ -6,15 +6,23 @@ JAVA  = $(CHAOS) --input orders --output invoices --match header:id --expect exa
 	java -XX:TieredStopAtLevel=1 -cp 'target/classes:target/dependency/*' Processor
 NODE  = $(CHAOS) --check 'node check.js' -- node sink.js
 
-.PHONY: all lint python java javascript
-all: lint python java javascript
+.PHONY: all lint pytest junit python java javascript
+all: lint pytest junit python java javascript
 
 lint: python/.venv/bin/pytest javascript/node_modules
 	cd python && .venv/bin/mypy --strict *.py
 	cd javascript && npm run --silent lint
 
 python: python/.venv/bin/pytest
-	cd python && .venv/bin/pytest
+	cd python && .venv/bin/pytest test_relay.py
+
+pytest: python/.venv/bin/pytest
+	cd python && .venv/bin/pytest test_checkout.py
+	cd python && BUGGY=1 .venv/bin/pytest test_checkout.py | grep 'AssertionError: confirmed an order that was not written'
+
+junit:
+	cd junit && mvn --batch-mode --quiet test
+	cd junit && mvn --batch-mode --quiet test -Dbuggy 2>&1 | grep 'second payment ==> expected: <1> but was: <2>'
 
 java:
 	cd java && mvn --batch-mode --quiet compile

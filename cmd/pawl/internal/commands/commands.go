@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chaoscmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/control"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/debugcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/linkcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
@@ -28,7 +29,7 @@ var helpGroups = []struct{ title, commands string }{
 	{"Operate a cluster:", "backup cluster link profile"},
 	{"Control access:", "acl quota user"},
 	{"Diagnose and repair:", "check debug dump recover"},
-	{"Test and measure:", "bench chaos verify"},
+	{"Test and measure:", "bench chaos fault verify"},
 }
 
 // Root returns the tree of all commands.
@@ -36,7 +37,7 @@ func Root(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
 	root.AddCommand(backupcmd.Command(app), linkcmd.Command(app), schemacmd.Command(app), debugcmd.Command(app, Root))
-	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), verifycmd.Command(app))
+	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), control.Command(app), verifycmd.Command(app))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	for _, g := range helpGroups {

@@ -112,8 +112,8 @@ var (
 	readOnly = strings.Split("acl list,backup list,backup verify,check,cluster alerts,cluster diff,cluster dirs,cluster health,cluster info,"+
 		"cluster clients,cluster moves,cluster nodes,cluster scenario,cluster voters,dump,group describe,group list,link list,link status,link verify,quota list,"+
 		"schema check,schema describe,schema get,schema list,topic describe,topic list,txn describe,txn find-hanging,txn list,user list,version", ",")
-	// These are applications, or run clusters of their own. The nodes' faults stand for serve.
-	programs = strings.Split("bench both,bench consume,bench produce,bench table,bench txn,chaos,dev,serve,verify", ",")
+	// These are applications, or run clusters of their own. The nodes' faults stand for serve and fault.
+	programs = strings.Split("bench both,bench consume,bench produce,bench table,bench txn,chaos,dev,fault,serve,verify", ",")
 	// These write only the user's own files.
 	localOnly = strings.Split("debug bundle,profile create,profile delete,profile list,profile use", ",")
 )
