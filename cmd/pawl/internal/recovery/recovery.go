@@ -82,7 +82,7 @@ func (c *Checker) Calibrate(ctx context.Context) {
 	start := c.Observe()
 	for range 2 {
 		w := c.newWait()
-		for !w.isSettled() && !w.now.InputEnded && w.now.Time-start.Time < maxCalibration && ctx.Err() == nil {
+		for !w.isSettled() && w.isFed() && w.now.Time-start.Time < maxCalibration && ctx.Err() == nil {
 			w.poll()
 		}
 		c.batch = 0

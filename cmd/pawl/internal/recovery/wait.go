@@ -47,6 +47,12 @@ func (w *wait) poll() {
 	w.members = max(w.members, members)
 }
 
+// isFed is false once the input has ended, or has not changed for echoTime, as with a small file.
+func (w *wait) isFed() bool {
+	isQuiet := len(w.now.Partitions) > 0 && w.elapsed() > echoTime && slices.Equal(w.recent[0].Partitions, w.now.Partitions)
+	return !w.now.InputEnded && !isQuiet
+}
+
 // hasWorked reports whether an instance has worked later than some time after the start.
 func (w *wait) hasWorked(i Instance, after time.Duration) bool {
 	return i.Wrote > w.start.Time+after || w.ByFetches && i.Fetched > w.start.Time+after
