@@ -36,13 +36,28 @@ func (s *Scenario) FormatLayout() string {
 	fmt.Fprintf(&b, "voters: %s\n", s.List(s.nodesWhere(func(Node) bool { return true })[:s.Voters]))
 	fmt.Fprintf(&b, "controller-only: %s\nlatency:\n", s.List(s.nodesWhere(func(n Node) bool { return n.ControllerOnly })))
 	for _, l := range s.latencies {
+		lacksZone := s.NodesIn(l.zones[0]) == nil || s.NodesIn(l.zones[1]) == nil
+		if l.zones[0] != "" && lacksZone { // a sample has only some of the nodes
+			continue
+		}
 		fmt.Fprintf(&b, "  - rtt: %v\n", l.roundTrip)
 		if l.zones[0] != "" {
 			fmt.Fprintf(&b, "    between: [%q, %q]\n", l.zones[0], l.zones[1])
 		}
 	}
-	b.WriteString("topics:\n")
-	for _, t := range s.Topics {
+	s.formatTopics(&b, "topics", s.Topics)
+	if s.Internal != nil {
+		s.formatTopics(&b, "internal-topics", s.Internal)
+	}
+	// A default that every topic overrides is an error in a file.
+	effective := slices.DeleteFunc(slices.Clone(s.Settings), func(setting Setting) bool { return !s.inherited(setting.Name) })
+	fmt.Fprintf(&b, "settings: %s\n", effective.format())
+	return b.String()
+}
+
+func (s *Scenario) formatTopics(b *strings.Builder, key string, topics []Topic) {
+	b.WriteString(key + ":\n")
+	for _, t := range topics {
 		placement := fmt.Sprint("partitions: ", t.Partitions)
 		if t.Replicas != nil {
 			var lists []string
@@ -51,12 +66,8 @@ func (s *Scenario) FormatLayout() string {
 			}
 			placement = "replicas: [" + strings.Join(lists, ", ") + "]"
 		}
-		fmt.Fprintf(&b, "  %q: %s\n", t.Name, t.Settings.format(placement))
+		fmt.Fprintf(b, "  %q: %s\n", t.Name, t.Settings.format(placement))
 	}
-	// A default that every topic overrides is an error in a file.
-	effective := slices.DeleteFunc(slices.Clone(s.Settings), func(setting Setting) bool { return !s.inherited(setting.Name) })
-	fmt.Fprintf(&b, "settings: %s\n", effective.format())
-	return b.String()
 }
 
 // FormatEvents returns the events as the file lists them.

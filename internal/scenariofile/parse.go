@@ -12,16 +12,22 @@ import (
 	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
+type limits struct{ bytes, nodes, partitions int }
+
 // Parse validates a file. The error for a mistake in its contents begins with the line.
-func Parse(file []byte) (*Scenario, error) { return parse(file, MaxPartitions) }
+func Parse(file []byte) (*Scenario, error) {
+	return parse(file, limits{MaxFileBytes, MaxNodes, MaxPartitions})
+}
 
-// ParseLayout is Parse for a caller that reduces the topics and replaces the load. It accepts more partitions and records
-// than a run can have.
-func ParseLayout(file []byte) (*Scenario, error) { return parse(file, maxLayoutPartitions) }
+// ParseLayout is Parse for a caller that samples the layout and replaces the load. It accepts more nodes, partitions and
+// records than a run can have.
+func ParseLayout(file []byte) (*Scenario, error) {
+	return parse(file, limits{MaxLayoutBytes, MaxLayoutNodes, maxLayoutPartitions})
+}
 
-func parse(file []byte, maxPartitions int) (*Scenario, error) {
-	if len(file) > MaxFileBytes {
-		return nil, fmt.Errorf("the file is larger than %d bytes", MaxFileBytes)
+func parse(file []byte, most limits) (*Scenario, error) {
+	if len(file) > most.bytes {
+		return nil, fmt.Errorf("the file is larger than %d bytes", most.bytes)
 	}
 	text, err := textfile.Normalize(file)
 	if err != nil {
@@ -32,25 +38,26 @@ func parse(file []byte, maxPartitions int) (*Scenario, error) {
 		return nil, err
 	}
 	s := &Scenario{}
-	f := root.fields("zones", "voters", "controller-only", "latency", "topics", "settings", "load", "events")
-	s.parseZones(f["zones"].required())
+	f := root.fields("zones", "voters", "controller-only", "latency", "topics", "internal-topics", "settings", "load", "events")
+	s.parseZones(f["zones"].required(), most.nodes)
 	s.parseRoles(f["voters"].required(), f["controller-only"])
 	for _, v := range f["latency"].items() {
 		s.parseLatency(v)
 	}
-	s.parseTopics(f["topics"].required(), maxPartitions)
+	s.parseTopics(f["topics"].required(), most.partitions)
 	for _, v := range f["settings"].entries() {
 		setting := settingOf(v)
 		v.key = "settings" // the error names the setting
 		v.check(s.add(setting))
 	}
 	s.parseLoad(f["load"])
+	s.parseInternalTopics(f["internal-topics"], most.partitions)
 	for _, v := range f["events"].items() {
 		s.parseEvent(v)
 	}
 	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 	limit := int64(min(maxRecords, maxLoadBytes/max(s.Load.RecordBytes, 1)))
-	if maxPartitions == MaxPartitions && s.Records() > limit {
+	if most.partitions == MaxPartitions && s.Records() > limit {
 		f["load"].fail("%d records in all, and the limit is %d; lower the rate or the duration", s.Records(), limit)
 	}
 	if root.failed() {
@@ -61,15 +68,15 @@ func parse(file []byte, maxPartitions int) (*Scenario, error) {
 
 func settingOf(v value) Setting { return Setting{v.key, strings.ToLower(v.text()), v.line} }
 
-func (s *Scenario) parseZones(zones value) {
+func (s *Scenario) parseZones(zones value, maxNodes int) {
 	for _, zone := range zones.entries() {
 		for _, v := range zone.required().items() {
 			id := v.number(0, math.MaxInt32)
 			switch i := s.indexOf(id); {
 			case i >= 0:
 				v.fail("node %d is already in zone %s", id, s.Nodes[i].Zone)
-			case len(s.Nodes) == MaxNodes:
-				v.fail("more than %d nodes", MaxNodes)
+			case len(s.Nodes) == maxNodes:
+				v.fail("more than %d nodes", maxNodes)
 			default:
 				s.Nodes = append(s.Nodes, Node{ID: id, Zone: zone.key})
 			}
@@ -151,7 +158,11 @@ func (s *Scenario) parseTopics(topics value, maxPartitions int) {
 			v.fail("the name collides with %s, because '.' and '_' count as the same", other)
 		}
 		names[normalized] = v.key
-		t := s.parseTopic(v, maxPartitions)
+		v.check(metadata.ValidateTopicName(v.key))
+		if metadata.IsInternal(v.key) || v.key == "__cluster_metadata" {
+			v.fail("an internal topic cannot be listed under topics")
+		}
+		t := s.parseTopic(v, maxPartitions, append([]string{Acks}, topicSettings...))
 		partitions += t.Partitions
 		if partitions > maxPartitions {
 			v.fail("the topics have more than %d partitions", maxPartitions)
@@ -163,12 +174,21 @@ func (s *Scenario) parseTopics(topics value, maxPartitions int) {
 	}
 }
 
-func (s *Scenario) parseTopic(v value, maxPartitions int) Topic {
-	v.check(metadata.ValidateTopicName(v.key))
-	if metadata.IsInternal(v.key) || v.key == "__cluster_metadata" {
-		v.fail("an internal topic cannot be simulated")
+func (s *Scenario) parseInternalTopics(topics value, maxPartitions int) {
+	if isSimulated := s.Load.Applications || s.Load.IdleGroups > 0; !isSimulated {
+		maxPartitions = maxLayoutPartitions
 	}
-	settings := append([]string{Acks}, topicSettings...)
+	for _, v := range topics.entries() {
+		v.check(checkChoice(v.key, InternalTopics()...))
+		t := s.parseTopic(v, maxPartitions, []string{ReplicationFactor, MinISR, Commit})
+		if t.Partitions > maxPartitions {
+			v.fail("more than %d partitions", maxPartitions)
+		}
+		s.Internal = append(s.Internal, t)
+	}
+}
+
+func (s *Scenario) parseTopic(v value, maxPartitions int, settings []string) Topic {
 	f := v.fields(append([]string{"partitions", "replicas"}, settings...)...)
 	t := Topic{Name: v.key}
 	switch {

@@ -91,6 +91,9 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		{"partitions: 3", "partition: 3", "line 11: partition: unknown key"},
 		{"partitions: 3", "partitions: 3, replication.factor: 4", "line 11: replication.factor: got"},
 		{"partitions: 3", "partitions: 499", "line 12: clicks: the topics have more than 500"},
+		{"settings:", "internal-topics: {offsets: {partitions: 1}}\nsettings:", `line 13: offsets: got "offsets", want one of`},
+		{"settings:", "internal-topics: {__pawl_schemas: {partitions: 1, acks: 1}}\nsettings:", "line 13: acks: unknown key"},
+		{"zone: b}", "applications: true}\ninternal-topics: {__consumer_offsets: {partitions: 501}}", "line 16: partitions: got"},
 		{"clicks", "a_b", "line 12: a_b: the name collides"},
 		{"[0, 1]]", "[0]]", "line 12: replicas: partition 1 has 1 replicas"},
 		{"[0, 1]]", "[0, 100]]", "line 12: replicas: node 100 is controller-only"},
@@ -116,6 +119,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(sample))
+	f.Add([]byte(sample + "internal-topics: {__consumer_offsets: {replicas: [[1]], pawl.commit: quorum}}"))
 	f.Add([]byte("zones: {a: &n [1]}\nvoters: *n\ntopics: &t {t: {replicas: [*n]}, u: *t}"))
 	located := regexp.MustCompile(`^line [1-9]\d*: .*$`)
 	f.Fuzz(func(t *testing.T, file []byte) {
@@ -135,7 +139,7 @@ func FuzzParse(f *testing.F) {
 		}
 		describe := func(s *Scenario) []any {
 			parts := []any{s.Nodes, s.Voters, s.latencies, s.Settings.format()}
-			for _, topic := range s.Topics {
+			for _, topic := range append(s.Topics, s.Internal...) {
 				parts = append(parts, topic.Name, topic.Partitions, topic.Replicas, s.TopicConfig(topic))
 			}
 			return parts

@@ -5,6 +5,8 @@ package scenariofile
 import (
 	"slices"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // The limits of a scenario.
@@ -15,7 +17,9 @@ const (
 	// MaxReportRecords is for pawlsim report, whose timeline holds every message.
 	MaxReportRecords = 20_000
 
-	// maxLayoutPartitions is the limit of ParseLayout.
+	// These are the limits of ParseLayout.
+	MaxLayoutBytes      = 32 << 20
+	MaxLayoutNodes      = 200
 	maxLayoutPartitions = 1_000_000
 
 	maxVoters    = 7
@@ -33,7 +37,9 @@ type Scenario struct {
 	Nodes  []Node
 	Voters int
 	Topics []Topic
-	Load   Load
+	// Internal lists those topics of the coordinators and the schema registry that the file describes.
+	Internal []Topic
+	Load     Load
 	// Settings configure the brokers and the producer, and are the defaults of the topics.
 	Settings Settings
 	Events   []Event // in order of time
@@ -55,6 +61,21 @@ type Topic struct {
 	// Replicas lists each partition's nodes, the preferred leader first. If it is nil, the controller places them.
 	Replicas [][]int
 	Settings Settings
+}
+
+// InternalTopics lists the names that Scenario.Internal can have.
+func InternalTopics() []string {
+	return []string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas}
+}
+
+// InternalTopic returns the file's description of an internal topic, if it has one.
+func (s *Scenario) InternalTopic(name string) (Topic, bool) {
+	for _, t := range s.Internal {
+		if t.Name == name {
+			return t, true
+		}
+	}
+	return Topic{}, false
 }
 
 // Load describes the clients.

@@ -38,6 +38,9 @@ type Setting struct {
 // OfTopics reports whether the setting is one that Scenario.TopicConfig resolves.
 func (s Setting) OfTopics() bool { return slices.Contains(topicSettings, s.Name) }
 
+// OfInternalTopics reports whether the setting applies to an internal topic that has its replicas.
+func (s Setting) OfInternalTopics() bool { return s.Name == MinISR || s.Name == Commit }
+
 // Settings is a list of settings with distinct names.
 type Settings []Setting
 
@@ -80,6 +83,16 @@ func (s *Scenario) TopicConfig(t Topic) TopicConfig {
 		QuorumCommit: settings.find(Commit).Value == "quorum",
 		Acks:         acks,
 	}
+}
+
+// InternalSettings returns the settings that an internal topic has or inherits.
+func (s *Scenario) InternalSettings(t Topic) (list Settings) {
+	for _, setting := range slices.Concat(t.Settings, s.Settings) {
+		if setting.OfInternalTopics() && list.find(setting.Name).Name == "" {
+			list = append(list, setting)
+		}
+	}
+	return list
 }
 
 // Set adds a setting that the file leaves open.
@@ -133,7 +146,7 @@ func (s *Scenario) checkValue(name, value string) (err error) {
 	case ReplicationFactor:
 		_, err = parseNumber(value, 1, len(s.Brokers()))
 	case MinISR:
-		_, err = parseNumber(value, 1, MaxNodes)
+		_, err = parseNumber(value, 1, MaxLayoutNodes)
 	case "leader.imbalance.check.interval.seconds":
 		_, err = parseNumber(value, 1, 3600)
 	case "replica.lag.time.max.ms":

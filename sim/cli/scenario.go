@@ -59,7 +59,7 @@ func readScenario(name string, parse func([]byte) (*scenariofile.Scenario, error
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, scenariofile.MaxFileBytes+1))
+	text, err := io.ReadAll(io.LimitReader(f, scenariofile.MaxLayoutBytes+1))
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,7 @@
 package measure
 
-// A real cluster spreads its coordinators over all brokers. So the internal topics of a scenario have a partition on each
-// broker, and each of those partitions has one application.
+// A real cluster spreads its coordinators over all brokers. So an internal topic that the scenario does not place has a
+// partition on each broker. Each partition of an internal topic has at least one application.
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
@@ -61,9 +62,27 @@ type application struct {
 	identity    *record.Producer // of a producer; nil until it has a usable epoch
 }
 
+func (r *run) internalReplicas(name string) [][]int {
+	t, _ := r.Scenario.InternalTopic(name)
+	if t.Replicas != nil {
+		return t.Replicas
+	}
+	spread := r.Scenario.Spread(r.Scenario.TopicConfig(t).Replication)
+	partitions := cmp.Or(t.Partitions, len(spread))
+	return slices.Repeat(spread, partitions/len(spread)+1)[:partitions]
+}
+
 func (r *run) createInternalTopics() {
 	create := func(name string) {
-		r.create(kafka.NewTopic{Name: name, Partitions: -1, Replication: -1}, r.Scenario.Spread(int(r.Config.Replication)))
+		created := kafka.NewTopic{Name: name, Partitions: -1, Replication: -1}
+		if t, ok := r.Scenario.InternalTopic(name); ok {
+			config := r.Scenario.TopicConfig(t)
+			created.Configs = map[string]string{scenariofile.MinISR: fmt.Sprint(config.MinISR), scenariofile.Commit: "isr"}
+			if config.QuorumCommit {
+				created.Configs[scenariofile.Commit] = "quorum"
+			}
+		}
+		r.create(created, r.internalReplicas(name))
 	}
 	if r.load.Applications || r.load.IdleGroups > 0 {
 		create(metadata.ConsumerOffsets)
@@ -89,15 +108,14 @@ func (r *run) startApplications() {
 		return
 	}
 	brokers := r.Scenario.Brokers()
-	for i, node := range brokers {
-		name := ""
-		for n := 0; name == "" || int(metadata.GroupPartition(name, int32(len(brokers)))) != i; n++ {
-			name = fmt.Sprint("application-", n)
-		}
+	groups, transactions := r.internalReplicas(metadata.ConsumerOffsets), r.internalReplicas(metadata.TransactionState)
+	for i := range max(len(brokers), len(groups), len(transactions)) {
 		p := r.sturdiestPartition(r.Machines[brokers[(i+1)%len(brokers)]].NodeID())
+		name, node := nameApplication(i, groups)
 		consumer := r.addApplication(Consumer, node, kafka.CoordinatorOf(name), p)
 		consumer.client.Conns.Require(kmsg.OffsetCommit, 9, 9) // the first with member epochs
 		consumer.client.Go(func() { consumer.repeat(consumer.consume) })
+		name, node = nameApplication(i, transactions)
 		producer := r.addApplication(Transactions, node, kclient.CoordinatorKey{Type: kafka.TransactionCoordinator, Name: name}, p)
 		producer.client.Conns.Require(kmsg.Produce, 12, 12) // these two select the protocol of KIP-890
 		producer.client.Conns.Require(kmsg.EndTxn, 5, 5)
@@ -106,6 +124,19 @@ func (r *run) startApplications() {
 	r.Await("the applications did not start in time", func() bool {
 		return !slices.ContainsFunc(r.applications, func(a *application) bool { return a.commits == 0 })
 	})
+}
+
+// nameApplication returns the name and the coordinator of the i-th application. The applications take the partitions of
+// their internal topic in turn.
+func nameApplication(i int, partitions [][]int) (name string, coordinator int) {
+	index := i % len(partitions)
+	for n, matches := 0, 0; matches <= i/len(partitions); n++ {
+		name = fmt.Sprint("application-", n)
+		if int(metadata.GroupPartition(name, int32(len(partitions)))) == index {
+			matches++
+		}
+	}
+	return name, partitions[index][0]
 }
 
 // sturdiestPartition returns a partition that can spare the most replicas, if possible one with the given leader.
@@ -156,11 +187,11 @@ func (a *application) repeat(commit func() bool) {
 
 // statePartition returns the partition of the application's coordinator.
 func (a *application) statePartition() history.Partition {
-	index := metadata.GroupPartition(a.coordinator.Name, int32(len(a.run.Scenario.Brokers())))
+	topic := metadata.TransactionState
 	if a.result.Kind == Consumer {
-		return history.Partition{Topic: metadata.ConsumerOffsets, Index: index}
+		topic = metadata.ConsumerOffsets
 	}
-	return history.Partition{Topic: metadata.TransactionState, Index: index}
+	return history.Partition{Topic: topic, Index: metadata.GroupPartition(a.coordinator.Name, int32(len(a.run.internalReplicas(topic))))}
 }
 
 func (a *application) backOff() { a.client.Sleep(cmp.Or(a.run.load.Backoff, retryBackoff)) }
