@@ -40,8 +40,8 @@ loses power. Edit its events and latency, and run it in the simulator. The clust
 				return err
 			}
 			text := l.scenario()
-			if len(text) > scenariofile.MaxFileBytes {
-				return fmt.Errorf("the layout takes %d bytes, and a scenario at most %d; select some topics with --topic", len(text), scenariofile.MaxFileBytes)
+			if len(text) > scenariofile.MaxLayoutBytes {
+				return fmt.Errorf("the layout takes %d bytes, and a scenario at most %d; select some topics with --topic", len(text), scenariofile.MaxLayoutBytes)
 			}
 			if _, err := scenariofile.ParseLayout([]byte(text)); err != nil {
 				return fmt.Errorf("the cluster cannot be simulated: %w", err)
@@ -52,7 +52,7 @@ loses power. Edit its events and latency, and run it in the simulator. The clust
 			return a.Print(map[string]string{"scenario": text}, func(w io.Writer) { fmt.Fprint(w, text) })
 		},
 	}
-	cmd.Flags().StringSliceVar(&topics, "topic", nil, "include only these topics; by default all but the internal ones")
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "include only these topics and the internal ones; by default all")
 	return cmd
 }
 
@@ -87,6 +87,12 @@ func fetchLayout(ctx context.Context, client *kgo.Client, topics []string) (layo
 
 func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 	req := kmsg.NewPtrMetadataRequest()
+	if i := slices.IndexFunc(topics, metadata.IsInternal); i >= 0 {
+		return cli.Usage("--topic %s: an internal topic is always included, and cannot be selected", topics[i])
+	}
+	if len(topics) > 0 {
+		topics = slices.Concat(topics, scenariofile.InternalTopics())
+	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
@@ -97,22 +103,32 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 	partitions := 0
 	for _, entry := range resp.Topics {
 		t := kclient.NewTopic(entry)
-		switch internal := entry.IsInternal || metadata.IsInternal(t.Name); {
-		case internal && len(topics) > 0:
-			return cli.Usage("--topic %s: an internal topic cannot be simulated", t.Name)
-		case internal:
+		isUneven := slices.ContainsFunc(entry.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return len(p.Replicas) != len(entry.Partitions[0].Replicas)
+		})
+		switch internal := metadata.IsInternal(t.Name); {
+		case internal && entry.ErrorCode == kerr.UnknownTopicOrPartition.Code: // no client has needed it yet
+			continue
+		case internal && t.Err != nil:
+			l.omit(t.Name, t.Err.Error())
+			continue
+		case internal && isUneven:
+			l.omit(t.Name, "its partitions differ in their number of replicas")
+			continue
+		case entry.IsInternal && !internal:
+			l.omit(t.Name, "pawl has no such internal topic")
 			continue
 		case t.Err != nil:
 			return fmt.Errorf("topic %s: %v", t.Name, t.Err)
+		case isUneven:
+			return fmt.Errorf("the partitions of %s differ in their number of replicas; wait for its reassignment, or select others with --topic", t.Name)
+		case !internal:
+			partitions += len(entry.Partitions)
 		}
 		slices.SortFunc(entry.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
 		for _, p := range entry.Partitions {
-			if len(p.Replicas) != len(entry.Partitions[0].Replicas) {
-				return fmt.Errorf("the partitions of %s differ in their number of replicas; wait for its reassignment, or select others with --topic", t.Name)
-			}
 			l.replicas[t.Name] = append(l.replicas[t.Name], p.Replicas)
 		}
-		partitions += len(entry.Partitions)
 	}
 	switch {
 	case partitions == 0:
@@ -122,6 +138,12 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 			"for the other commands, select some with --topic", partitions, scenariofile.MaxPartitions))
 	}
 	return nil
+}
+
+// omit leaves out an internal topic that cannot be described, so that the other topics can still be examined.
+func (l *layout) omit(topic, reason string) {
+	delete(l.replicas, topic)
+	l.warnings = append(l.warnings, fmt.Sprintf("%s is left out, and will not be examined: %s", topic, reason))
 }
 
 func (l *layout) fetchSettings(c *kclient.Client) error {
@@ -135,10 +157,16 @@ func (l *layout) fetchSettings(c *kclient.Client) error {
 		return err
 	}
 	for _, r := range resp.Resources {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
+		internal := metadata.IsInternal(r.ResourceName)
+		if err := kerr.ErrorForCode(r.ErrorCode); err != nil && internal {
+			l.omit(r.ResourceName, err.Error())
+		} else if err != nil {
 			return fmt.Errorf("the settings of topic %s: %v", r.ResourceName, err)
 		}
 		for _, config := range r.Configs {
+			if internal && !(scenariofile.Setting{Name: config.Name}).OfInternalTopics() {
+				continue
+			}
 			if value, ok := defaults[config.Name]; ok && config.Value != nil && *config.Value != value {
 				l.settings[r.ResourceName] = append(l.settings[r.ResourceName], config.Name+": "+*config.Value)
 			}
@@ -166,8 +194,11 @@ func (l *layout) placeNodes(brokers []broker, q *quorum) error {
 		}
 		l.voters = slices.Compact(append(l.voters, voter.id))
 	}
-	if len(racks) == 0 || len(racks) > scenariofile.MaxNodes {
-		return fmt.Errorf("the cluster has %d nodes, and a scenario 1 to %d", len(racks), scenariofile.MaxNodes)
+	if len(racks) == 0 || len(racks) > scenariofile.MaxLayoutNodes {
+		return fmt.Errorf("the cluster has %d nodes, and a scenario 1 to %d", len(racks), scenariofile.MaxLayoutNodes)
+	}
+	if len(racks) > scenariofile.MaxNodes {
+		l.warnings = append(l.warnings, fmt.Sprintf("the cluster has %d nodes, and only pawlsim incidents takes more than %d", len(racks), scenariofile.MaxNodes))
 	}
 	var rackless []int32
 	for _, id := range slices.Sorted(maps.Keys(racks)) {
@@ -208,13 +239,21 @@ func (l *layout) scenario() string {
 		fmt.Fprintf(&b, "controller-only: %s\n", yamlList(l.controllerOnly))
 	}
 	b.WriteString("latency:\n  - rtt: 2ms # not measured\ntopics:\n")
+	var internal strings.Builder
 	partitions := 0
 	for _, name := range slices.Sorted(maps.Keys(l.replicas)) {
-		partitions += len(l.replicas[name])
-		fmt.Fprintf(&b, "  %q:\n    replicas: %s\n", name, yamlList(l.replicas[name]))
-		for _, setting := range l.settings[name] {
-			fmt.Fprintf(&b, "    %s\n", setting)
+		section := &internal
+		if !metadata.IsInternal(name) {
+			section = &b
+			partitions += len(l.replicas[name])
 		}
+		fmt.Fprintf(section, "  %q:\n    replicas: %s\n", name, yamlList(l.replicas[name]))
+		for _, setting := range l.settings[name] {
+			fmt.Fprintf(section, "    %s\n", setting)
+		}
+	}
+	if internal.Len() > 0 {
+		b.WriteString("internal-topics:\n" + internal.String())
 	}
 	const seconds = 20
 	fmt.Fprintf(&b, "load: {duration: %ds, rate: %d}\n", seconds, max(1, min(5, scenariofile.MaxReportRecords/seconds/partitions)))

@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 )
@@ -23,6 +27,36 @@ func TestScenarioSelectsTopics(t *testing.T) {
 	s, err := scenariofile.Parse([]byte(out))
 	if code != cli.ExitOK || err != nil || len(s.Nodes) != 5 || s.Partitions() != 4 || !strings.Contains(warnings, "the voters are a guess") {
 		t.Fatalf("exit %d, %v:\n%s%s", code, err, out, warnings)
+	}
+}
+
+func TestScenarioHasTheInternalTopics(t *testing.T) {
+	p := fake(t)
+	settings := map[string]string{scenariofile.MinISR: "2"}
+	if err := p.fake.CreateTopic(metadata.ConsumerOffsets, scenariofile.MaxPartitions+1, settings); err != nil {
+		t.Fatal(err)
+	}
+	export := func(args ...string) (*scenariofile.Scenario, string) {
+		_, out, warnings := p.run(args...)
+		s, err := scenariofile.Parse([]byte(out))
+		if err != nil {
+			t.Fatalf("%v: %s", err, warnings)
+		}
+		return s, warnings
+	}
+	for _, args := range [][]string{{"scenario"}, {"scenario", "--topic", "orders"}} {
+		if s, _ := export(args...); len(s.Internal) != 1 || s.TopicConfig(s.Internal[0]).MinISR != 2 {
+			t.Errorf("%v: got %v", args, s.Internal)
+		}
+	}
+
+	p.fake.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: metadata.ConsumerOffsets, ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+		return resp, nil, true
+	})
+	if s, warnings := export("scenario"); s.Internal != nil || !strings.Contains(warnings, "__consumer_offsets is left out") {
+		t.Errorf("without access to its settings: got %v and %q", s.Internal, warnings)
 	}
 }
 
