@@ -12,17 +12,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
-type limits struct{ bytes, nodes, partitions int }
+type limits struct {
+	bytes, nodes, partitions int
+	layoutOnly               bool
+}
 
 // Parse validates a file. The error for a mistake in its contents begins with the line.
 func Parse(file []byte) (*Scenario, error) {
-	return parse(file, limits{MaxFileBytes, MaxNodes, MaxPartitions})
+	return parse(file, limits{bytes: MaxFileBytes, nodes: MaxNodes, partitions: MaxPartitions})
 }
 
-// ParseLayout is Parse for a caller that samples the layout and replaces the load. It accepts more nodes, partitions and
-// records than a run can have.
+// ParseLayout is Parse for a caller that samples the layout. It accepts more nodes and partitions than a run can have, and
+// skips the load and the events, which may name a zone that the user has renamed.
 func ParseLayout(file []byte) (*Scenario, error) {
-	return parse(file, limits{MaxLayoutBytes, MaxLayoutNodes, maxLayoutPartitions})
+	return parse(file, limits{bytes: MaxLayoutBytes, nodes: MaxLayoutNodes, partitions: maxLayoutPartitions, layoutOnly: true})
 }
 
 func parse(file []byte, most limits) (*Scenario, error) {
@@ -50,20 +53,26 @@ func parse(file []byte, most limits) (*Scenario, error) {
 		v.key = "settings" // the error names the setting
 		v.check(s.add(setting))
 	}
-	s.parseLoad(f["load"])
+	if !most.layoutOnly {
+		s.parseTimeline(f["load"], f["events"])
+	}
 	s.parseInternalTopics(f["internal-topics"], most.partitions)
-	for _, v := range f["events"].items() {
-		s.parseEvent(v)
-	}
-	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	limit := int64(min(maxRecords, maxLoadBytes/max(s.Load.RecordBytes, 1)))
-	if most.partitions == MaxPartitions && s.Records() > limit {
-		f["load"].fail("%d records in all, and the limit is %d; lower the rate or the duration", s.Records(), limit)
-	}
 	if root.failed() {
 		return nil, *root.err
 	}
 	return s, nil
+}
+
+func (s *Scenario) parseTimeline(load, events value) {
+	s.parseLoad(load)
+	for _, v := range events.items() {
+		s.parseEvent(v)
+	}
+	slices.SortStableFunc(s.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	limit := int64(min(maxRecords, maxLoadBytes/max(s.Load.RecordBytes, 1)))
+	if s.Records() > limit {
+		load.fail("%d records in all, and the limit is %d; lower the rate or the duration", s.Records(), limit)
+	}
 }
 
 func settingOf(v value) Setting { return Setting{v.key, strings.ToLower(v.text()), v.line} }

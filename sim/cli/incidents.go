@@ -27,6 +27,7 @@ type incidentFlags struct {
 	scenario, out, report, accepted     string
 	sequences, baseline                 string
 	pairs, list, print, tighten, asJSON bool
+	stops                               bool
 	seed                                uint64
 	jobs                                int
 	cpuLimit                            time.Duration
@@ -53,6 +54,7 @@ func incidentsCommand() *cobra.Command {
 	f.StringVar(&c.sequences, "sequences", "", "run the generated sequences of these seeds instead, such as 1-100; the NAME sequence/7 selects one")
 	f.StringVar(&c.baseline, "baseline", "", "fail if an incident is worse than with this pawlsim binary")
 	f.BoolVar(&c.pairs, "pairs", false, "add multiple and temporary failures to the single ones (default true without --scenario)")
+	f.BoolVar(&c.stops, "stops", false, "only work out which topics of --scenario each node and zone stops, and simulate nothing")
 	f.BoolVar(&c.list, "list", false, "print the names of the incidents, and run none")
 	f.BoolVar(&c.print, "print", false, "print one incident as a scenario file")
 	f.StringVar(&c.report, "report", "", "write the HTML report of one incident, with its timeline, to this file")
@@ -72,6 +74,11 @@ func (c *incidentFlags) validate(changed func(flag string) bool) error {
 			if mode != other && changed(mode) && changed(other) {
 				return fmt.Errorf("--%s cannot be used with --%s", other, mode)
 			}
+		}
+	}
+	for _, other := range strings.Fields("list print report out accepted baseline jobs cpu-limit seed pairs") {
+		if c.stops && changed(other) {
+			return fmt.Errorf("--%s cannot be used with --stops", other)
 		}
 	}
 	switch {
@@ -103,11 +110,7 @@ func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.scenario, err)
 	}
-	layout, err := incident.NewLayout(s)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.scenario, err)
-	}
-	return incident.Select([]*incident.Layout{layout}, c.pairs, names)
+	return incident.Select([]*incident.Layout{incident.NewLayout(s)}, c.pairs, names)
 }
 
 // maxSequences bounds the memory of the results.
@@ -142,6 +145,8 @@ func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
 			fmt.Fprintln(cmd.OutOrStdout(), in.Name())
 		}
 		return nil
+	case c.stops:
+		return c.printStops(incidents, cmd.OutOrStdout())
 	case !c.print && c.report == "":
 		return c.measure(incidents, cmd.OutOrStdout(), cmd.ErrOrStderr())
 	case len(incidents) > 1:
@@ -158,6 +163,18 @@ func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
 		return err
 	}
 	return writeReport(cmd, p, incidents[0].Name(), c.command()+" "+shellQuote(incidents[0].Name()), c.report)
+}
+
+func (c *incidentFlags) printStops(incidents []incident.Incident, stdout io.Writer) error {
+	if !slices.ContainsFunc(incidents, incident.Incident.IsCounted) {
+		return fmt.Errorf("%w: --stops needs --scenario, and applies to the lasting loss of one node or zone", errUsage)
+	}
+	report := incident.NewReport(c.command(), incidents)
+	if c.asJSON {
+		return json.NewEncoder(stdout).Encode(report)
+	}
+	_, err := fmt.Fprintf(stdout, "%sTimes and lost records were not examined. For those, run %s\n", report.StopsText(), c.command())
+	return err
 }
 
 // command returns the command line that repeats an incident, without its name.
@@ -202,11 +219,15 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 		}
 		defer page.Close()
 	}
+	report := incident.NewReport(c.command(), incidents)
+	if !c.asJSON {
+		fmt.Fprint(stdout, report.StopsText()) // the runs may take minutes
+	}
 	results := c.runAll(incidents, ratchet, stderr)
 	if i := slices.IndexFunc(results, incident.Result.CanShrink); i >= 0 {
 		results[i].Shrink(func(in incident.Incident) incident.Result { return c.runIncident("", in, results[i].Seed) })
 	}
-	report := incident.NewReport(c.command(), results)
+	report.SetResults(results)
 	report.Baseline = c.baseline
 	switch {
 	case c.asJSON:

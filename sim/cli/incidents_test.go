@@ -99,14 +99,12 @@ func TestIncidentsAreComparedWithTheAcceptedResults(t *testing.T) {
 }
 
 func TestIncidentMistakesAreUsageErrors(t *testing.T) {
-	var placements []string
-	for i := range 8 * 8 * 8 {
-		placements = append(placements, fmt.Sprintf("[%d, %d, %d]", i%8, 8+i/8%8, 16+i/64))
-	}
-	tooLarge := writeScenario(t, `{zones: {a: [0, 1, 2, 3, 4, 5, 6, 7], b: [8, 9, 10, 11, 12, 13, 14, 15], c: [16, 17, 18, 19, 20, 21, 22, 23]},
-  voters: [0], topics: {t: {replicas: [`+strings.Join(placements, ", ")+`]}}}`)
+	tooLarge := writeScenario(t, racklessNodes(201)+"topics: {t: {partitions: 1}}")
 	for want, args := range map[string][]string{
-		"512 distinct placements":      {"--scenario", tooLarge},
+		"more than 200 nodes":          {"--scenario", tooLarge},
+		"more than 1000000 partitions": {"--scenario", writeScenario(t, threeNodes+"topics: {t: {partitions: 1000000}, u: {partitions: 1}}")},
+		"--stops needs --scenario":     {"--stops"},
+		"cannot be used with --stops":  {"--scenario", zoneOutage, "--stops", "--accepted", tooLarge},
 		"would overwrite the scenario": {"--scenario", tooLarge, "--report", tooLarge},
 		"line 1: got":                  {"--accepted", tooLarge},
 		"no incident matches":          {"kill", "three-isr/kil"},

@@ -103,6 +103,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("min.insync.replicas", run.MinISR),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
+		settings = append(settings, c.internalTopicSettings()...)
 		settings = append(settings, timingSettings(run.Timing, run.AltersFiles())...)
 		for _, v := range c.Machines[:run.Voters] {
 			cfg.Controllers = append(cfg.Controllers, v.peerAddress())

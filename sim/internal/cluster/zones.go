@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -45,4 +46,19 @@ func (c *Cluster) Zone(h simnet.Host) string {
 		return c.Scenario.Nodes[h].Zone
 	}
 	return c.Scenario.Load.Zone
+}
+
+// internalTopicSettings keeps the controller from adding replicas to the internal topics that a scenario describes.
+func (c *Cluster) internalTopicSettings() (settings []metadata.Config) {
+	if c.Scenario == nil {
+		return nil
+	}
+	add := func(topic, setting string) {
+		if t, ok := c.Scenario.InternalTopic(topic); ok {
+			settings = append(settings, Setting(setting, int64(c.Scenario.TopicConfig(t).Replication)))
+		}
+	}
+	add(metadata.ConsumerOffsets, "offsets.topic.replication.factor")
+	add(metadata.TransactionState, "transaction.state.log.replication.factor")
+	return settings
 }

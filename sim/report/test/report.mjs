@@ -92,6 +92,8 @@ for (const width of [1280, 390]) {
     await page.setViewportSize({ width, height: 1000 });
     await page.goto("incidents.html");
     await see(page, "a partition has no replica elsewhere", ".alerts");
+    await see(page, "Real clients add their own timeouts", "body");
+    await see(page, "__consumer_offsets was not examined", "body");
     await screenshot(page, `incidents-${width}`);
     await page.locator(".matrix .stuck a").click();
     await see(page, "kill/zone-a/lasting", ".figures :target");

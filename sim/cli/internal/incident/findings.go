@@ -2,16 +2,19 @@ package incident
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
-	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
 // Finding is a lasting harm that the failure of one node or one zone does. The JSON names are a stable interface.
 type Finding struct {
 	Topics []string `json:"topics"`
+	// Dependents says what stops along with an internal topic.
+	Dependents string `json:"dependents,omitempty"`
 	harm
 	// Victims lists the nodes and zones that each do this harm, and Example is one of those incidents.
 	Victims []string `json:"victims"`
@@ -23,58 +26,93 @@ type harm struct {
 	Cause  string `json:"cause"`
 }
 
-// findings returns the findings of a user's layout, losses first. Topics with the same harm and victims share one.
-func findings(results []Result) (all []Finding) {
-	byTopic := map[string][]Finding{}
-	for _, r := range results {
-		if r.examinesTopics() {
-			r.visitHarms(func(topic string, h harm) { byTopic[topic] = addVictims(byTopic[topic], h, r) })
+var dependents = map[string]string{
+	metadata.ConsumerOffsets:  "groups, and transactions that commit offsets",
+	metadata.TransactionState: "transactions",
+	metadata.ShareGroupState:  "share groups",
+	metadata.Schemas:          "the schema registry",
+	"_schemas":                "Confluent's schema registry",
+	metadataLog:               "elections, new topics and new producer ids",
+}
+
+// topicsByHarm may list a topic several times.
+type topicsByHarm map[harm][]string
+
+func (m topicsByHarm) add(h harm, topics ...string) { m[h] = append(m[h], topics...) }
+
+// stopped returns the sorted topics that stop for any client.
+func (m topicsByHarm) stopped() (topics []string) {
+	for h, names := range m {
+		if h.Effect != losesRecords {
+			topics = append(topics, names...)
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		for _, f := range byTopic[topic] {
-			i := slices.IndexFunc(all, func(other Finding) bool {
-				return other.harm == f.harm && other.Example == f.Example && slices.Equal(other.Victims, f.Victims)
-			})
+	return slices.Clone(sortedSet(topics)) // without the capacity of the duplicates
+}
+
+// findingSet has the findings of each topic.
+type findingSet map[string][]Finding
+
+func (set findingSet) add(in Incident, harms topicsByHarm) {
+	for h, topics := range harms {
+		for _, topic := range topics {
+			i := slices.IndexFunc(set[topic], func(f Finding) bool { return f.harm == h })
 			if i < 0 {
-				i, all = len(all), append(all, f)
+				i, set[topic] = len(set[topic]), append(set[topic], Finding{Dependents: dependents[topic], harm: h, Example: in.Name()})
 			}
-			all[i].Topics = append(all[i].Topics, topic)
+			if f := &set[topic][i]; !slices.Contains(f.Victims, in.victims.name) {
+				f.Victims = append(f.Victims, in.victims.name)
+			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(a.Effect, b.Effect) })
+}
+
+// merge returns the findings, losses first. Topics with the same harm and victims share one.
+func (set findingSet) merge() (all []Finding) {
+	indexes := map[string]int{}
+	for _, topic := range slices.Sorted(maps.Keys(set)) {
+		for _, f := range set[topic] {
+			key := fmt.Sprint(f)
+			if _, ok := indexes[key]; !ok {
+				indexes[key], all = len(all), append(all, f)
+			}
+			merged := &all[indexes[key]]
+			merged.Topics = append(merged.Topics, topic)
+		}
+	}
+	slices.SortFunc(all, compareFindings)
 	return all
 }
 
-// examinesTopics reports whether the result is a measured failure of one node or zone of a user's layout.
-func (r Result) examinesTopics() bool {
+func compareFindings(a, b Finding) int {
+	return cmp.Or(cmp.Compare(a.Effect, b.Effect), cmp.Compare(a.Topics[0], b.Topics[0]), cmp.Compare(a.Cause, b.Cause))
+}
+
+// examine attributes what each simulated partition of a user's layout has suffered to the placements that it stands for.
+func (r *Result) examine() {
 	in := r.incident
-	return in.layout.represented != nil && in.single() && !in.fault.OnLinks() && r.Outcome != nil
-}
-
-func addVictims(list []Finding, h harm, r Result) []Finding {
-	i := slices.IndexFunc(list, func(f Finding) bool { return f.harm == h })
-	if i < 0 {
-		i, list = len(list), append(list, Finding{harm: h, Example: r.Name})
-	}
-	if name := r.incident.victims.name; !slices.Contains(list[i].Victims, name) {
-		list[i].Victims = append(list[i].Victims, name)
-	}
-	return list
-}
-
-func (r Result) visitHarms(visit func(topic string, h harm)) {
-	l := r.incident.layout
-	for i, p := range r.Outcome.Partitions {
-		config := l.scenario.TopicConfig(l.scenario.Topics[slices.IndexFunc(l.scenario.Topics, func(t scenariofile.Topic) bool { return t.Name == p.Topic })])
-		for _, topic := range l.represented[i] {
+	classes, f := in.classify(), in.failure()
+	r.harms, r.Figures[stuck] = topicsByHarm{}, 0
+	for _, p := range r.Outcome.Partitions {
+		seconds := stoppedSeconds(p.Outages)
+		if seconds != endless && (r.Resumed == nil || seconds > *r.Resumed) {
+			r.Resumed = &seconds
+		}
+		for _, member := range in.layout.represented(classes, p) {
 			if p.Lost > 0 {
-				visit(topic, harm{"loses records", lossCause(config)})
+				r.harms.add(harm{losesRecords, lossCause(member.config)}, member.names...)
 			}
-			if stoppedSeconds(p.Outages) == endless {
-				visit(topic, harm{"stops", r.stopCause(p, config)})
+			if seconds != endless {
+				continue
+			}
+			r.Figures[stuck]++
+			if isKnown := in.IsCounted() && f.harmTo(member).Effect == stops; !isKnown {
+				r.harms.add(harm{stops, p.Outages[len(p.Outages)-1].Cause}, member.names...)
 			}
 		}
+	}
+	if !in.IsCounted() {
+		r.Stops = r.harms.stopped()
 	}
 }
 
@@ -86,20 +124,4 @@ func lossCause(config scenariofile.TopicConfig) string {
 		return "pawl.flush=os acknowledges before the sync"
 	}
 	return "an unclean election"
-}
-
-// stopCause blames the layout if it can, so that all faults of the same victims have one cause.
-func (r Result) stopCause(p measure.PartitionOutcome, config scenariofile.TopicConfig) string {
-	s, victims := r.incident.layout.scenario, r.incident.victims.nodes
-	remaining := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int) bool { return slices.Contains(s.IDs(victims), id) })
-	failedVoters := slices.DeleteFunc(slices.Clone(victims), func(node int) bool { return node >= s.Voters })
-	switch {
-	case len(remaining) == 0:
-		return "a partition has no replica elsewhere"
-	case config.Acks == -1 && len(remaining) < min(config.MinISR, config.Replication):
-		return "fewer than min.insync.replicas remain"
-	case 2*len(failedVoters) >= s.Voters:
-		return "no majority of the voters remains"
-	}
-	return p.Outages[len(p.Outages)-1].Cause
 }

@@ -102,7 +102,7 @@ func (in Incident) single() bool {
 	case in.fault.OnLinks():
 		return in.victims.scope == twoNodes
 	}
-	return in.victims.scope == oneNode || in.victims.scope == oneZone && in.layout.name == ""
+	return in.victims.scope == oneNode || in.victims.scope == oneZone && in.layout.isUsers()
 }
 
 const (
@@ -129,6 +129,9 @@ func (in Incident) patience() time.Duration {
 
 // Scenario returns the incident as a scenario file.
 func (in Incident) Scenario() string {
+	if in.layout.isUsers() {
+		in = in.sample()
+	}
 	s := *in.layout.scenario
 	if !in.generated {
 		s.Events = in.events()

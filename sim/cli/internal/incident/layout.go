@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
 // Layout is a cluster on which incidents run.
@@ -18,8 +19,10 @@ type Layout struct {
 	scenario  *scenariofile.Scenario
 	victims   []victims
 	syncDelay time.Duration // of a slow disk
-	// represented lists, for each simulated partition, the file's topics that have such a partition.
-	represented [][]string
+	// placements covers every partition of a user's layout, including the internal ones.
+	placements []placement
+	// isSampled says that an incident simulates one placement of each class, instead of all.
+	isSampled bool
 }
 
 // victims are the nodes that an incident hits, by their indexes.
@@ -64,13 +67,24 @@ func Builtin() (layouts []*Layout) {
 }
 
 // NewLayout takes over a user's scenario. Its nodes and zones are not symmetric, so each of them is a victim.
-func NewLayout(s *scenariofile.Scenario) (*Layout, error) {
-	l, before := &Layout{scenario: s, syncDelay: 100 * time.Millisecond}, s.Partitions()
-	l.reduce()
-	switch after := s.Partitions(); {
-	case after > scenariofile.MaxPartitions:
-		return nil, fmt.Errorf("the %d partitions have %d distinct placements, and the limit is %d; export fewer topics with pawl cluster scenario --topic",
-			before, after, scenariofile.MaxPartitions)
+func NewLayout(s *scenariofile.Scenario) *Layout {
+	const maxUnsampled = 64
+	l := &Layout{scenario: s, syncDelay: 100 * time.Millisecond, placements: placementsOf(s, s.Topics...)}
+	before, after := s.Partitions(), len(slices.DeleteFunc(slices.Clone(l.placements), placement.isUnplaced))
+	for _, t := range s.Topics {
+		if t.Replicas == nil {
+			after += l.unplacedPartitions(t)
+		}
+	}
+	for _, t := range s.Internal {
+		l.placements = append(l.placements, placementsOf(s, t)...)
+	}
+	l.isSampled = after > maxUnsampled || len(s.Nodes) > scenariofile.MaxNodes
+	switch {
+	case l.isSampled:
+		l.Reduction = fmt.Sprintf("Each incident simulates a sample of the %d partitions, on at most %d nodes. "+
+			"The column stuck counts distinct placements, and the other figures and the numbers of partitions refer to the sample.",
+			before, min(len(s.Nodes), scenariofile.MaxNodes))
 	case after < before:
 		l.Reduction = fmt.Sprintf("The %d partitions were reduced to their %d distinct placements. "+
 			"The counts and the numbers of partitions refer to those.", before, after)
@@ -78,37 +92,32 @@ func NewLayout(s *scenariofile.Scenario) (*Layout, error) {
 	l.chooseVictims(
 		func(node int) string { return fmt.Sprint("node-", s.Nodes[node].ID) },
 		func(zone string) string { return "zone-" + url.PathEscape(zone) })
-	return l, nil
+	return l
 }
 
-// reduce keeps the first of the partitions that have the same replicas and settings. A topic that the controller places
-// keeps as many partitions as there are pairs of a leader and its successor.
-func (l *Layout) reduce() {
-	s, indexes := l.scenario, map[string]int{}
-	brokers := len(s.Brokers())
-	var topics []scenariofile.Topic
-	for _, t := range s.Topics {
-		kept := scenariofile.Topic{Name: t.Name, Settings: t.Settings}
-		if t.Replicas == nil {
-			kept.Partitions = min(t.Partitions, max(1, brokers*(brokers-1)))
-			l.represented = append(l.represented, slices.Repeat([][]string{{t.Name}}, kept.Partitions)...)
-		}
-		for _, replicas := range t.Replicas {
-			placement := fmt.Sprint(replicas, s.TopicConfig(t))
-			if i, ok := indexes[placement]; ok {
-				l.represented[i] = append(l.represented[i], t.Name)
-				continue
-			}
-			indexes[placement] = len(l.represented)
-			l.represented = append(l.represented, []string{t.Name})
-			kept.Replicas = append(kept.Replicas, replicas)
-			kept.Partitions++
-		}
-		if kept.Partitions > 0 {
-			topics = append(topics, kept)
-		}
+func (l *Layout) isUsers() bool { return l.name == "" }
+
+// leavesUnplaced reports whether the simulated controller chooses a topic's replicas.
+func (l *Layout) leavesUnplaced(t scenariofile.Topic) bool { return t.Replicas == nil && !l.isSampled }
+
+// unplacedPartitions limits such a topic to as many partitions as there are pairs of a leader and its successor.
+func (l *Layout) unplacedPartitions(t scenariofile.Topic) int {
+	brokers := len(l.scenario.Brokers())
+	return min(t.Partitions, max(1, brokers*(brokers-1)))
+}
+
+// represented returns the placements that a simulated partition stands for. classes comes from Incident.classify.
+func (l *Layout) represented(classes map[string][][]placement, p measure.PartitionOutcome) []placement {
+	s := l.scenario
+	t := s.Topics[slices.IndexFunc(s.Topics, func(t scenariofile.Topic) bool { return t.Name == p.Topic })]
+	if !l.leavesUnplaced(t) {
+		return classes[p.Topic][p.Partition]
 	}
-	s.Topics = topics
+	t.Replicas = make([][]int, 1)
+	for _, id := range p.Replicas {
+		t.Replicas[0] = append(t.Replicas[0], slices.IndexFunc(s.Nodes, func(n scenariofile.Node) bool { return n.ID == id }))
+	}
+	return placementsOf(s, t)
 }
 
 func (l *Layout) role(node int) string {

@@ -1,19 +1,10 @@
 package incident
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"maps"
 	"math"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"text/tabwriter"
-	"unicode/utf8"
 )
 
 const (
@@ -24,14 +15,15 @@ const (
 	confirmingSeeds = 3
 )
 
-const acceptedHeader = `# The accepted result of each incident, as figure+tolerance; see docs/simulation/incidents.md. --tighten lowers the figures.
-# To raise one, edit it and end its line with "# " and the reason. The checksum reveals an edit without a reason.
-`
-
 // Ratchet holds the accepted results. Check and Tighten may be called concurrently.
 type Ratchet struct {
 	mu       sync.Mutex
 	accepted map[string]accepted
+	stops    map[string]acceptedStops // by Incident.stopsKey
+	// comments has the user's comment lines, by the key of the line that follows them. preamble and trailer have those
+	// before the header and at the end.
+	comments          map[string]string
+	preamble, trailer string
 }
 
 type accepted struct {
@@ -97,72 +89,6 @@ func (a accepted) improvedBy(f Figures) []int {
 	return accepted{figures: f, tolerances: a.tolerances}.exceededBy(a.figures)
 }
 
-var cellPattern = regexp.MustCompile(`^(` + endlessText + `|\d{1,10}(?:\.\d)?)(?:\+(\d{1,10}(?:\.\d)?))?$`)
-
-func (a accepted) checksum(name string) string {
-	return fmt.Sprintf("%04x", uint16(crc32.ChecksumIEEE(fmt.Append(nil, a.row(name)))))
-}
-
-// ParseRatchet reads a file of accepted results.
-func ParseRatchet(text string) (*Ratchet, error) {
-	r := &Ratchet{accepted: map[string]accepted{}}
-	for i, line := range strings.Split(text, "\n") {
-		if err := r.parseLine(line); err != nil {
-			return nil, fmt.Errorf("line %d: %w", i+1, err)
-		}
-	}
-	return r, nil
-}
-
-func (r *Ratchet) parseLine(line string) error {
-	if !utf8.ValidString(line) {
-		return errors.New("invalid UTF-8")
-	}
-	line, reason, _ := strings.Cut(line, "#")
-	fields := strings.Fields(line)
-	if len(fields) == 0 {
-		return nil
-	}
-	if len(fields) != len(columns)+2 {
-		return fmt.Errorf("got %d fields, want a name, %d figures and a checksum", len(fields), len(columns))
-	}
-	name, a := fields[0], accepted{reason: strings.Join(strings.Fields(reason), " ")}
-	for i, c := range columns {
-		m := cellPattern.FindStringSubmatch(fields[i+1])
-		if m == nil || m[1] == endlessText && i > transact {
-			return fmt.Errorf("%s: got %q, want a figure such as 3 or 0.6+0.2", c.heading, fields[i+1])
-		}
-		// The pattern admits only numbers.
-		a.figures[i], _ = strconv.ParseFloat(strings.Replace(m[1], endlessText, "Inf", 1), 64)
-		a.tolerances[i], _ = strconv.ParseFloat(cmp.Or(m[2], fmt.Sprint(columnTolerance)), 64)
-	}
-	if _, ok := r.accepted[name]; ok {
-		return fmt.Errorf("%s is listed twice", name)
-	}
-	if a.reason == "" && a.checksum(name) != fields[len(fields)-1] {
-		return fmt.Errorf(`%s was edited; end the line with "# " and the reason`, name)
-	}
-	r.accepted[name] = a
-	return nil
-}
-
-// String returns the file.
-func (r *Ratchet) String() string {
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 1, ' ', 0)
-	fmt.Fprintf(w, "%s# %s\tchecksum\n", acceptedHeader, strings.Join(headings(), "\t"))
-	for _, name := range slices.Sorted(maps.Keys(r.accepted)) {
-		a := r.accepted[name]
-		last := a.checksum(name)
-		if a.reason != "" {
-			last = "- # " + a.reason // without a checksum, so that the reason cannot be dropped
-		}
-		fmt.Fprintf(w, "%s\t%s\n", strings.Join(a.row(name), "\t"), last)
-	}
-	_ = w.Flush() // a Builder never fails
-	return b.String()
-}
-
 func (r *Ratchet) lookUp(name string) (accepted, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -170,9 +96,21 @@ func (r *Ratchet) lookUp(name string) (accepted, bool) {
 	return a, ok
 }
 
-// Check runs an incident, and sets the result's Regression if a figure stays worse with the following seeds.
+// Check runs an incident, and sets the result's Regression if a topic newly stops, or if a figure stays worse with the
+// following seeds.
 func (r *Ratchet) Check(seed uint64, run func(seed uint64) Result) Result {
-	return r.confirm(run(seed), run)
+	run = memoize(run)
+	return r.confirmStops(r.confirm(run(seed), run), run)
+}
+
+func memoize(run func(seed uint64) Result) func(seed uint64) Result {
+	results := map[uint64]Result{}
+	return func(seed uint64) Result {
+		if _, ok := results[seed]; !ok {
+			results[seed] = run(seed)
+		}
+		return results[seed]
+	}
 }
 
 func (r *Ratchet) confirm(first Result, run func(seed uint64) Result) Result {
@@ -208,6 +146,7 @@ func (a accepted) confirm(first Result, run func(seed uint64) Result) Result {
 
 // Tighten is Check, but first adds a new incident, or lowers the figures that have improved by more than their tolerance.
 func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
+	run = memoize(run)
 	first := run(seed)
 	a, known := r.lookUp(first.Name)
 	var runs []Figures
@@ -233,7 +172,7 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 	r.mu.Lock()
 	r.accepted[first.Name] = a
 	r.mu.Unlock()
-	return r.confirm(first, run)
+	return r.confirmStops(r.tightenStops(r.confirm(first, run), run), run)
 }
 
 // Pair is Check against the worst figures of another build, with the columns' tolerances. It compares only what clients

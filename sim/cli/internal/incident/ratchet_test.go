@@ -105,7 +105,51 @@ func TestLooseningTakesAReason(t *testing.T) {
 	}
 }
 
+const commented = `# Owned by the platform team.
+# The accepted result of each incident; see docs/simulation/incidents.md. --tighten lowers the figures.
+# To raise one, edit it and end its line with "# " and the reason. The checksum reveals an edit without a reason.
+# incident acks=all acks=1 consume transact stuck lost elections controllers repairs checksum
+# about	y
+y 1 0 0 0 0 0 0 0 0 - # slow
+# about node 2
+stops node-2 a b # scratch
+# the end
+`
+
+func TestTighteningKeepsComments(t *testing.T) {
+	r, err := ParseRatchet(commented)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Tighten(0, outages(1))
+	for _, want := range []string{"team.\n" + acceptedHeader, "checksum\nx ", "# about\ty\ny ", "# slow\n# about node 2\nstops node-2 a b # scratch\n# the end\n"} {
+		if !strings.Contains(r.String(), want) {
+			t.Errorf("no %q in:\n%s", want, r)
+		}
+	}
+}
+
+func TestSimulatedStopsMustRecur(t *testing.T) {
+	stopping := func(topicsBySeed ...string) func(uint64) Result {
+		return func(seed uint64) Result {
+			r := outages(1)(seed)
+			r.incident, r.harms = Incident{layout: &Layout{}, fault: "cut"}, topicsByHarm{}
+			r.Stops = strings.Fields(topicsBySeed[min(int(seed), len(topicsBySeed)-1)])
+			return r
+		}
+	}
+	r, _ := ParseRatchet("")
+	r.Tighten(0, stopping("a", "", "b"))
+	if got := r.Check(0, stopping("a b c", "a b")); got.Failed() {
+		t.Errorf("a stop with one seed gave %q", got.Regression)
+	}
+	if got := r.Check(0, stopping("a c")); !strings.HasSuffix(got.Regression, ": c") {
+		t.Errorf("a stop with every seed gave %q", got.Regression)
+	}
+}
+
 func FuzzParseRatchet(f *testing.F) {
+	f.Add(commented)
 	f.Add(acceptingTwenty().String())
 	f.Add("x stuck 0 0 0 1 0 0 0 0 - # a # reason\r\n")
 	f.Fuzz(func(t *testing.T, text string) {
@@ -113,7 +157,7 @@ func FuzzParseRatchet(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again, err := ParseRatchet(r.String()); err != nil || !reflect.DeepEqual(again.accepted, r.accepted) {
+		if again, err := ParseRatchet(r.String()); err != nil || !reflect.DeepEqual(again, r) {
 			t.Fatalf("%q became %q: %v", text, r, err)
 		}
 	})

@@ -10,13 +10,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 	pages "github.com/pawlbroker/pawl/sim/report"
 )
 
+const model = "The times are simulated, with pawl's code and with clients that retry after a second by default. " +
+	"Real clients add their own timeouts, often 30 s or more for a silent host."
+
 const legend = "The first four figures are the seconds for which the worst partition or application was stopped; stuck means that it did not resume.\n" +
+	"A time of 0 is below the threshold of an outage, - means that there was no such client, and ? that the run was not measured.\n" +
+	"A time in parentheses is not that of your cluster: the file lacks the internal topic, so the run assumed one.\n" +
 	"The applications use only the best-replicated topics, so the consumers of a stuck partition may fare worse.\n" +
 	"The other figures count stuck partitions, lost records, new leaders, new controllers and repairs by an operator."
 
@@ -27,12 +34,80 @@ type Report struct {
 	Baseline  string    `json:"baseline,omitempty"` // the other build
 	Reduction string    `json:"reduction,omitempty"`
 	Findings  []Finding `json:"findings,omitempty"`
-	Incidents []Result  `json:"incidents"`
+	// Unexamined lists the internal topics that a user's layout lacks.
+	Unexamined []string `json:"unexamined,omitempty"`
+	Incidents  []Result `json:"incidents"`
+
+	layout             *Layout
+	countedVictims     int
+	counted, simulated []Finding // the parts of Findings
 }
 
-// NewReport summarizes one or more results.
-func NewReport(command string, results []Result) *Report {
-	return &Report{Command: command, Reduction: results[0].incident.layout.Reduction, Findings: findings(results), Incidents: results}
+// NewReport counts what one or more incidents stop. It simulates nothing.
+func NewReport(command string, incidents []Incident) *Report {
+	rep := &Report{Command: command, Incidents: []Result{}, layout: incidents[0].layout}
+	set, seen := findingSet{}, map[string]bool{}
+	for _, in := range incidents {
+		if in.IsCounted() && !seen[in.victims.name] {
+			seen[in.victims.name] = true
+			if in.fault == scenariofile.Stop { // the example must show every counted stop
+				in.fault = scenariofile.Kill
+			}
+			set.add(in, in.countStops())
+		}
+	}
+	rep.counted, rep.countedVictims = set.merge(), len(seen)
+	rep.Findings = rep.counted
+	for _, name := range scenariofile.InternalTopics() {
+		if _, ok := rep.layout.scenario.InternalTopic(name); !ok && rep.layout.isUsers() {
+			rep.Unexamined = append(rep.Unexamined, name)
+		}
+	}
+	return rep
+}
+
+// SetResults adds the results of the incidents' runs.
+func (rep *Report) SetResults(results []Result) {
+	set := findingSet{}
+	for _, r := range results {
+		if r.incident.examinesTopics() {
+			set.add(r.incident, r.harms)
+		}
+	}
+	rep.Incidents, rep.Reduction, rep.simulated = results, rep.layout.Reduction, set.merge()
+	rep.Findings = slices.SortedStableFunc(slices.Values(slices.Concat(rep.counted, rep.simulated)), compareFindings)
+}
+
+// scope returns the sentences that say what was counted, and what was not.
+func (rep *Report) scope() (lines []string) {
+	if rep.countedVictims > 0 {
+		lines = append(lines, fmt.Sprintf("Stops were worked out for every partition in the file, with all replicas in sync. Nodes and zones examined: %d.", rep.countedVictims))
+		if len(rep.counted) == 0 {
+			lines = append(lines, "Without any one of them, enough replicas and voters remain.")
+		} else if slices.ContainsFunc(rep.layout.placements, placement.isUnplaced) {
+			lines = append(lines, "A topic without a list of replicas counts as stopped if pawl may place it so that it stops.")
+		}
+	}
+	for _, name := range rep.Unexamined {
+		lines = append(lines, fmt.Sprintf("%s was not examined, because the file lacks it. It serves %s.", name, dependents[name]))
+	}
+	if rep.Unexamined != nil {
+		lines = append(lines, "A cluster creates each internal topic on first use, and pawl cluster scenario then exports it.")
+	}
+	return lines
+}
+
+func (rep *Report) stopTables() []film.Table {
+	return findingTables("Topics that one node or one zone stops", rep.counted)
+}
+
+// StopsText returns the part of the report for a terminal that needs no simulation. Text returns the rest.
+func (rep *Report) StopsText() string {
+	text := strings.TrimSpace(pages.FormatTables(rep.stopTables()) + "\n" + strings.Join(rep.scope(), "\n"))
+	if text == "" {
+		return ""
+	}
+	return text + "\n\n"
 }
 
 func (rep *Report) count(matches func(Result) bool) (n int) {
@@ -48,11 +123,17 @@ func (rep *Report) count(matches func(Result) bool) (n int) {
 func (rep *Report) summary() []string {
 	unknown, failed := rep.count(func(r Result) bool { return r.Verdict == Unknown }), rep.count(Result.Failed)
 	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed, failed-unknown, unknown)}
-	if n := rep.count(Result.examinesTopics); n > 0 && failed == 0 && len(rep.Findings) == 0 {
-		lines = append(lines, fmt.Sprintf("No topic stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
+	if n := rep.count(func(r Result) bool { return r.incident.examinesTopics() }); n > 0 && failed == 0 && len(rep.Findings) == 0 {
+		lines = append(lines, fmt.Sprintf("No topic in the file stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
+	}
+	if n := rep.count(func(r Result) bool { return r.stopsUncompared }); n > 0 {
+		lines = append(lines, fmt.Sprintf("In %d of them, the stopped topics were not compared, because the accepted results name none; add them with --tighten.", n))
 	}
 	if n := rep.count(func(r Result) bool { return r.Paired }); rep.Baseline != "" {
 		lines = append(lines, fmt.Sprintf("The baseline could run %d of them.", n))
+	}
+	if slices.ContainsFunc(rep.layout.placements, func(p placement) bool { return p.config.Acks != -1 || p.config.Unsynced }) {
+		lines = append(lines, "Losses depend on timing: a topic without acks=all, or with pawl.flush=os, can lose records even if these runs show none.")
 	}
 	if rep.Reduction != "" {
 		lines = append(lines, rep.Reduction)
@@ -60,24 +141,41 @@ func (rep *Report) summary() []string {
 	return lines
 }
 
-// alerts returns the tables that call for action.
-func (rep *Report) alerts() []film.Table {
+func listTopics(topics []string) string {
 	const maxTopics = 5
-	topics := film.Table{Title: "Topics that one node or one zone stops or damages", Heading: []string{"topics", "effect", "if one of these fails", "because", "example"}}
-	for _, f := range rep.Findings {
-		names := strings.Join(f.Topics[:min(len(f.Topics), maxTopics)], ", ")
-		if more := len(f.Topics) - maxTopics; more > 0 {
-			names += fmt.Sprintf(" and %d more (see --json)", more)
-		}
-		topics.Rows = append(topics.Rows, []string{names, f.Effect, strings.Join(f.Victims, ", "), f.Cause, f.Example})
+	names := strings.Join(topics[:min(len(topics), maxTopics)], ", ")
+	if more := len(topics) - maxTopics; more > 0 {
+		names += fmt.Sprintf(" and %d more (see --json)", more)
 	}
+	return names
+}
+
+// findingTables returns one table, or none without findings.
+func findingTables(title string, findings []Finding) []film.Table {
+	if len(findings) == 0 {
+		return nil
+	}
+	t := film.Table{Title: title, Heading: []string{"topics", "effect", "if one of these fails", "because", "example"}}
+	for _, f := range findings {
+		names := listTopics(f.Topics)
+		if f.Dependents != "" {
+			names += " (" + f.Dependents + ")"
+		}
+		t.Rows = append(t.Rows, []string{names, f.Effect, strings.Join(f.Victims, ", "), f.Cause, f.Example})
+	}
+	return []film.Table{t}
+}
+
+// alerts returns the tables that call for action after the runs.
+func (rep *Report) alerts() []film.Table {
+	tables := findingTables("Losses and further stops in the simulation", rep.simulated)
 	failures := film.Table{Title: "Failed and unknown incidents", Heading: []string{"incident", "seed", "result", "reason"}}
 	for _, r := range rep.Incidents {
 		if r.Failed() {
 			failures.Rows = append(failures.Rows, []string{r.Name, fmt.Sprint(r.Seed), r.failure(), cmp.Or(r.Problem, r.Regression)})
 		}
 	}
-	return slices.DeleteFunc([]film.Table{topics, failures}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	return slices.DeleteFunc(append(tables, failures), func(t film.Table) bool { return len(t.Rows) == 0 })
 }
 
 func (r Result) failure() string {
@@ -90,10 +188,24 @@ func (r Result) failure() string {
 	return "failed"
 }
 
+// coordinatorTopics has the internal topic on which a column depends.
+var coordinatorTopics = map[int]string{consume: metadata.ConsumerOffsets, transact: metadata.TransactionState}
+
 func (rep *Report) figures() film.Table {
 	t := film.Table{Title: "Figures", Heading: headings()}
 	for _, r := range rep.Incidents {
-		t.Rows = append(t.Rows, r.Figures.row(r.Name))
+		row := r.Figures.row(r.Name)
+		for i, c := range columns {
+			if slices.Contains(r.Unmeasured, c.key) {
+				row[i+1] = "-"
+			} else if r.Figures != nil && slices.Contains(rep.Unexamined, coordinatorTopics[i]) {
+				row[i+1] = "(" + row[i+1] + ")"
+			}
+		}
+		if r.Resumed != nil && r.Figures[stuck] > 0 { // one stuck topic must not hide the times of all others
+			row[stuck+1] += ", others " + formatFigure(*r.Resumed) + " s"
+		}
+		t.Rows = append(t.Rows, row)
 	}
 	return t
 }
@@ -103,7 +215,7 @@ func (rep *Report) Text() string {
 	if rep.Incidents[0].incident.generated {
 		return rep.sequencesText()
 	}
-	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{pages.FormatTables([]film.Table{rep.figures()}), legend})
+	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{model, pages.FormatTables([]film.Table{rep.figures()}), legend})
 	return strings.TrimSpace(strings.Join(parts, "\n")) + "\n"
 }
 
@@ -155,6 +267,9 @@ func (r Result) cell() cell {
 	}
 	const longSeconds = 10
 	worst := slices.Max(r.Figures[:transact+1])
+	if len(r.Stops) > 0 { // possibly one without a simulated client, such as the registry's
+		worst = endless
+	}
 	c := cell{Name: r.Name, Text: formatFigure(worst), Class: "short", Lost: r.Figures[lost]}
 	if worst == endless {
 		c.Class = "stuck"
@@ -180,7 +295,8 @@ func (rep *Report) WriteHTML(w io.Writer) error {
 		(*rows)[i].Cells[slices.Index(faults, in.fault)] = r.cell()
 	}
 	return template.Must(template.New("page").Parse(pageSource)).Execute(w, map[string]any{
-		"Command": rep.Command, "Summary": rep.summary(), "Alerts": rep.alerts(), "Faults": faults, "Matrix": append(single, other...),
+		"Command": rep.Command, "Summary": append(rep.scope(), rep.summary()...), "Alerts": append(rep.stopTables(), rep.alerts()...),
+		"Model": model, "Faults": faults, "Matrix": append(single, other...),
 		"Figures": rep.figures(), "Legend": legend,
 	})
 }

@@ -31,10 +31,20 @@ type Result struct {
 	// Figures and Outcome are nil if the run could not be measured.
 	Figures *Figures         `json:"figures,omitempty"`
 	Outcome *measure.Outcome `json:"scenario,omitempty"`
+	// Unmeasured names the times for which the run had no client. They are 0 in Figures.
+	Unmeasured []string `json:"unmeasured,omitempty"`
+	// Resumed is the longest outage among those partitions of a user's layout that resumed, if any did.
+	Resumed *float64 `json:"resumed_s,omitempty"`
+	// Stops lists the topics of a user's layout that stay stopped: by counting if possible, and otherwise in this run.
+	Stops []string `json:"stops,omitempty"`
 	// Regression says how the figures are worse than the accepted ones.
 	Regression string `json:"regression,omitempty"`
 
 	incident Incident
+	// harms has what the run shows beyond the counted stops. It is nil unless a user's layout was measured.
+	harms topicsByHarm
+	// stopsUncompared says that topics stop, and that the accepted results do not say which may.
+	stopsUncompared bool
 }
 
 // Figures is what an incident has cost, by column. Lower is better.
@@ -77,17 +87,21 @@ const endlessText = "stuck"
 // NewResult describes a run of the incident. m may be nil.
 func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measurements) Result {
 	r := Result{Name: in.Name(), Seed: seed, Verdict: verdict, Problem: problem, incident: in}
+	if in.IsCounted() {
+		r.Stops = in.countStops().stopped()
+	}
 	if m == nil {
 		return r
 	}
 	o := m.Scenario
 	f := Figures{lost: float64(m.Lost), elections: float64(o.Elections), controllers: float64(o.ControllerElections), repairs: float64(len(o.OperatorSteps))}
+	var measured [transact + 1]bool
 	for _, p := range o.Partitions {
 		column, stopped := produceAll, stoppedSeconds(p.Outages)
 		if p.Acks != -1 {
 			column = produceOne
 		}
-		f[column] = max(f[column], stopped)
+		f[column], measured[column] = max(f[column], stopped), true
 		if stopped == endless {
 			f[stuck]++
 		}
@@ -97,9 +111,17 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		if a.Kind == measure.Transactions {
 			column = transact
 		}
-		f[column] = max(f[column], stoppedSeconds(a.Outages))
+		f[column], measured[column] = max(f[column], stoppedSeconds(a.Outages)), true
+	}
+	for i, ok := range measured {
+		if !ok {
+			r.Unmeasured = append(r.Unmeasured, columns[i].key)
+		}
 	}
 	r.Figures, r.Outcome = &f, o
+	if in.layout.isUsers() {
+		r.examine()
+	}
 	if in.generated {
 		r.checkStalls()
 	}
