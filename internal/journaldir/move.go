@@ -159,7 +159,7 @@ func copyJournal(from, to place, first string) error {
 		return err
 	}
 	for _, name := range names {
-		if name < first || !strings.HasSuffix(name, suffix) {
+		if name < first || !isJournalFile(name) {
 			continue
 		}
 		if err := CopyFile(from.fs, path.Join(from.dir, name), to.fs, path.Join(to.dir, name)); err != nil {
@@ -167,6 +167,11 @@ func copyJournal(from, to place, first string) error {
 		}
 	}
 	return cmp.Or(to.fs.SyncDir(to.dir), to.fs.SyncDir(""))
+}
+
+// isJournalFile excludes the directories of whole journals, which appear if a journal is a symbolic link to their volume.
+func isJournalFile(name string) bool {
+	return strings.HasSuffix(name, suffix) && !strings.HasPrefix(name, "node")
 }
 
 // CopyFile copies a file to a new one, and syncs that.
@@ -196,7 +201,7 @@ func CopyFile(source vfs.FS, from string, target vfs.FS, to string) error {
 func discard(p place) error {
 	names, err := p.fs.List(p.dir)
 	for _, name := range names {
-		if err == nil && strings.HasSuffix(strings.TrimSuffix(name, checkpoint.Suffix), suffix) {
+		if err == nil && isJournalFile(strings.TrimSuffix(name, checkpoint.Suffix)) {
 			err = p.fs.Remove(path.Join(p.dir, name))
 		}
 	}
