@@ -194,7 +194,7 @@ func TestResolverOrdersAndBoundsReferences(t *testing.T) {
 	})
 	resolver := Resolver{connect(t, Config{Addresses: s.URL})}
 	source, err := resolver.ByID(t.Context(), 3)
-	if got, want := fmt.Sprint(source, err), "{AVRO text3 [{v1 text1} {v2 text2}] true <nil>} <nil>"; got != want {
+	if got, want := fmt.Sprint(source, err), "{AVRO text3 [{v1 text1} {v2 text2}] true false <nil>} <nil>"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if _, err := resolver.ByID(t.Context(), 1_000_000); !errors.Is(err, schema.ErrInvalid) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
@@ -93,10 +93,23 @@ func TestOneOfTheLateJournalVolumesIsLost(t *testing.T) {
 	volumes := startBeforeMount(c, c.Nodes...)
 	c.AwaitOutput("pawl cluster elect "+topic+" 0 --unclean --replica NODE", "cluster", "health", "--json")
 	var lastEligible []int32
-	for partition := range int32(2) {
-		p := c.AwaitPartition(topic, partition, func(p kadm.PartitionDetail) bool { return len(p.ISR) == 1 })
-		lastEligible = append(lastEligible, p.ISR[0])
-	}
+	client := c.Client()
+	testcluster.Await(t, func() error {
+		req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+		req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: topic}}
+		resp, err := req.RequestWith(t.Context(), client)
+		if err != nil {
+			return err
+		}
+		lastEligible = nil
+		for _, p := range resp.Topics[0].Partitions {
+			lastEligible = append(lastEligible, p.EligibleLeaderReplicas...)
+		}
+		if len(lastEligible) != 2 {
+			return fmt.Errorf("the eligible replicas are %v, want one of each partition", lastEligible)
+		}
+		return nil
+	})
 	i := slices.IndexFunc(c.Nodes, func(n *testcluster.Node) bool { return !slices.Contains(lastEligible, n.ID) })
 	n := c.Nodes[i]
 	n.Kill()
