@@ -30,9 +30,9 @@ import (
 const (
 	// sampleInterval is the least time between two samples of the machines. Every second sample also looks for waits.
 	sampleInterval = 10 * time.Millisecond
-	// scenarioRequestSamples spaces the checks of pending requests in a scenario, whose outages pile them up for minutes.
-	// Each is still checked when it completes.
-	scenarioRequestSamples = 40
+	// A scenario's outages pile up requests for minutes. More than backlogRequests on one node are checked only every
+	// backlogSamples samples, and when they complete.
+	backlogRequests, backlogSamples = 32, 40
 	// idleSamples is the number of samples between two inspections of the logs while nothing happens to them.
 	idleSamples = 10
 )
@@ -121,9 +121,7 @@ func (c *checker) sample() {
 		c.checkCommits()
 		c.inspectedAt = c.now()
 	}
-	if c.Scenario == nil || c.samples%scenarioRequestSamples == 0 {
-		c.checkPendingRequests()
-	}
+	c.checkPendingRequests()
 	maps.DeleteFunc(c.waits, func(_ waitKey, w *wait) bool { return w.sample != c.samples })
 }
 

@@ -246,7 +246,8 @@ func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Re
 
 func (c *checker) checkPendingRequests() {
 	for _, m := range c.Machines {
-		if m.Node == nil {
+		isBacklog := c.Scenario != nil && len(c.requests.pending[m.Index]) > backlogRequests
+		if m.Node == nil || isBacklog && c.samples%backlogSamples != 0 {
 			continue
 		}
 		for i := range c.requests.pending[m.Index] {
