@@ -46,15 +46,6 @@ func (s *Sessions) lastSilentFenceAt() (at clock.Instant) {
 	return at
 }
 
-// earliestFenceAt returns the time before which no broker is fenced. During a cold start, that is when the last
-// silent broker times out. Otherwise it is 0.
-func (s *Sessions) earliestFenceAt() clock.Instant {
-	if !s.coldStart {
-		return 0
-	}
-	return s.lastSilentFenceAt()
-}
-
 // hasMultiReplicaISR reports whether one of the node's partitions has more than one replica in its ISR.
 func hasMultiReplicaISR(image metadata.Image, node metadata.NodeID) bool {
 	for p := range image.PartitionsOf(node) {

@@ -291,7 +291,6 @@ func (s *Sessions) Expired(image metadata.Image, now clock.Instant) []metadata.N
 	}
 	s.syncWithImage(image, now)
 	var expired []metadata.NodeID
-	// earliest is 0 except during a cold start.
 	earliest := s.earliestFenceAt()
 	for _, n := range slices.Sorted(maps.Keys(s.byNode)) {
 		if max(s.fenceAt(s.byNode[n]), earliest) <= now {
@@ -317,10 +316,34 @@ func (s *Sessions) Expired(image metadata.Image, now clock.Instant) []metadata.N
 func (s *Sessions) fenceAt(sess *session) clock.Instant {
 	at := sess.expiresAt
 	if sess.suspect {
-		at = min(at, sess.lastLease.Add(max(s.cfg.SuspectTimeout, sess.interval*3/2)))
+		at = min(at, sess.lastLease.Add(s.suspectTimeout(sess)))
 	}
 	// Regardless of the timeout, wait until the last lease has expired.
 	return max(at, sess.lastLease.Add(s.cfg.Grace))
+}
+
+// earliestFenceAt returns the time before which no broker is fenced. Brokers that fail together have sent their last
+// heartbeats up to an interval apart, and all stay eligible leaders only if they are fenced together. So the first waits
+// for those that closely follow it, or during a cold start for all silent ones.
+func (s *Sessions) earliestFenceAt() (at clock.Instant) {
+	if s.coldStart {
+		return s.lastSilentFenceAt()
+	}
+	first := clock.Never
+	for _, sess := range s.byNode { //pawl:unordered takes the minimum
+		first = min(first, s.fenceAt(sess))
+	}
+	for _, sess := range s.byNode { //pawl:unordered takes the maximum
+		isOverdue := sess.suspect || first.Sub(sess.lastHeartbeat) > s.suspectTimeout(sess)
+		if next := s.fenceAt(sess); isOverdue && next.Sub(first) <= s.suspectTimeout(sess) {
+			at = max(at, next)
+		}
+	}
+	return at
+}
+
+func (s *Sessions) suspectTimeout(sess *session) time.Duration {
+	return max(s.cfg.SuspectTimeout, sess.interval*3/2)
 }
 
 // ReadyHandovers returns the partitions that CompleteReassignments should change now. It considers those whose

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/assert"
 )
@@ -28,7 +29,7 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
 	image := o.log.ProposedImage()
-	elections := o.candidates.ReadyElections(image, node, o.recoveryWait)
+	elections := o.candidates.ReadyElections(image, node, o.recoveryWait, o.votersWait)
 	for _, e := range elections {
 		logElection(image, e, out)
 	}
@@ -36,6 +37,10 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 		o.propose(o.controller.ElectCandidates(image, elections).Batches(), pendingResponse{}, now, out)
 	}
 	o.candidates.Retry(now, func() { o.electLeaderless(now, out) })
+}
+
+func (o *Office) votersWait(candidate, absent metadata.NodeID, grace time.Duration) time.Duration {
+	return o.log.Quorum().WaitedBeside(quorum.NodeID(candidate), quorum.NodeID(absent), grace)
 }
 
 func (o *Office) electLeaderless(now clock.Instant, out *Out) {

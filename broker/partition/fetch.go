@@ -159,6 +159,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	}
 	if f.peer != wire.NoPeer && body.SessionEpoch >= 0 { // a fetch without a session only interrupts another
 		h.table.followerConns.fetched(f.peer, c.Conn)
+		h.table.followerConns.ExpectFetch(f.peer, at.Now.Add(time.Duration(max(body.MaxWaitMillis, 0))*time.Millisecond))
 	}
 	if s := h.sessions.ClosedBy(body, f.peer); s != nil {
 		h.completeNow(h.bySession[s], at, out)

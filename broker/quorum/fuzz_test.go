@@ -64,6 +64,10 @@ func examples(f testing.TB) []Message {
 	if len(list) < 10 {
 		f.Fatalf("only %d kinds of messages", len(list))
 	}
+	for kind := byte(msgPledge); kind <= msgReleased; kind++ {
+		p := pledge{sent: stamp{2, 5}, seen: stamp{4, 3}, length: time.Second, absent: raftID(2, 1), term: 2, last: position{2, 3}}
+		list = append(list, Message{From: 1, control: &controlMessage{kind: kind, id: raftID(1, 1), pledge: p}})
+	}
 	id := transferID{term: 2, index: 5, size: 9}
 	list = append(list,
 		Message{From: 1, control: &controlMessage{kind: msgChunk, id: raftID(1, 1), chunk: chunk{id: id, data: []byte("abc")}}},

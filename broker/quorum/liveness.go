@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"slices"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
@@ -18,6 +19,7 @@ type liveness struct {
 	// listeningSince is when this node started, became the leader or lost its leader. Silence
 	// before that time does not count.
 	listeningSince clock.Instant
+	stalledAt      clock.Instant // the latest tick that countWait has counted
 }
 
 // activity is what this node has observed of a member.
@@ -26,6 +28,10 @@ type activity struct {
 	heardAt    clock.Instant
 	caughtUpAt clock.Instant // when it last had every committed entry; known only to the leader
 	down       bool          // its process was reported dead, and it has not been heard from since
+
+	nonce uint64 // of its latest process to send a query
+	// presentFor and absentFor are the stalled time (stall.go) for which it has been in contact, and silent.
+	presentFor, absentFor time.Duration
 }
 
 // never is the time of an event that has not happened. Unlike clock.Never, it is before every other time.
@@ -37,7 +43,7 @@ func (a *activity) everHeard() bool { return a != nil && a.heardAt != never }
 // recordHeard records that a message of a member has arrived.
 func (l *liveness) recordHeard(id uint64) {
 	if a := l.activityOf(id); a != nil {
-		a.heardAt, a.down = l.self.now, false
+		a.heardAt, a.down, a.absentFor = l.self.now, false, 0
 	}
 }
 
@@ -91,6 +97,13 @@ func (l *liveness) recentlyHeard(id uint64) bool {
 		return true
 	}
 	return a.everHeard() && l.self.now.Sub(a.heardAt) < l.self.cfg.electionTimeout()
+}
+
+// inContact reports whether a member was heard from lately. A running member that has no leader campaigns, queries or
+// asks to join within two election timeouts.
+func (l *liveness) inContact(id uint64) bool {
+	a := l.activityOf(id)
+	return id == l.self.id || a.everHeard() && l.self.now.Sub(a.heardAt) < 3*l.self.cfg.electionTimeout()
 }
 
 // isCaughtUp reports whether a learner could vote without delaying commits: raft is streaming entries to it, it

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -22,6 +23,21 @@ func (ls *leaderState) maxLag(f *followerProgress, n *Node) time.Duration {
 	return n.MaxLag
 }
 
+// lagsSince returns when maxLag begins for an ISR member. While a write waits, the shorter time of a disconnected follower
+// runs from its missed Fetch, or each idle partition would wait anew.
+func (r *Replica) lagsSince(f *followerProgress, n *Node) clock.Instant {
+	ls, since := r.leaderState, f.caughtUpAt
+	if b, _ := n.broker(f.node); b.Disconnected && b.FetchDue > 0 && ls.connectedMeetMinimum(n) && r.awaitsCommit() {
+		since = min(since, b.FetchDue)
+	}
+	return max(since, ls.electedAt)
+}
+
+// awaitsCommit reports whether a write with acks=all is pending.
+func (r *Replica) awaitsCommit() bool {
+	return slices.ContainsFunc(r.pending, func(p pendingProduce) bool { return !p.acksOne })
+}
+
 // connectedMeetMinimum reports whether the ISR could commit without its disconnected followers.
 func (ls *leaderState) connectedMeetMinimum(n *Node) bool {
 	connected := 1 // the leader
@@ -38,8 +54,7 @@ func (ls *leaderState) connectedMeetMinimum(n *Node) bool {
 // disconnected, and one of them must be electable.
 func (r *Replica) CutOff(n *Node, now clock.Instant) bool {
 	ls := r.leaderState
-	awaitsCommit := len(r.pending) > r.pendingAcksOne
-	if ls == nil || !awaitsCommit && !r.UnderMinISR() || ls.connectedMeetMinimum(n) {
+	if ls == nil || !r.awaitsCommit() && !r.UnderMinISR() || ls.connectedMeetMinimum(n) {
 		return false
 	}
 	stalled, hasSuccessor := 0, false

@@ -75,7 +75,7 @@ func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
 			continue
 		}
 		needsProposal = true
-		if lag := now.Sub(max(f.caughtUpAt, ls.electedAt)); f.inSync && ls.maxLag(f, n) <= lag && lag < n.MaxLag {
+		if lag := now.Sub(r.lagsSince(f, n)); f.inSync && ls.maxLag(f, n) <= lag && lag < n.MaxLag {
 			assert.Reached("replica: disconnected follower removed early")
 		}
 	}
@@ -145,7 +145,7 @@ func (r *Replica) removeAt(f *followerProgress, n *Node) clock.Instant {
 	if r.delaysTransition(f) {
 		return max(f.caughtUpAt, ls.electedAt).Add(electionGrace)
 	}
-	lagLimit := max(f.caughtUpAt, ls.electedAt).Add(ls.maxLag(f, n))
+	lagLimit := r.lagsSince(f, n).Add(ls.maxLag(f, n))
 	return max(lagLimit, graceEnd)
 }
 

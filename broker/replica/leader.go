@@ -56,6 +56,8 @@ type Broker struct {
 	Rack string
 	// Disconnected means that the broker has no working connection on which it fetches from this one.
 	Disconnected bool
+	// FetchDue is when the wait of its latest Fetch on such a connection ends, or else ActiveSince. Zero means unknown.
+	FetchDue clock.Instant
 	// ActiveSince is when this broker learned that the other had become active. It is valid while Active is set.
 	ActiveSince clock.Instant
 }

@@ -41,7 +41,6 @@ func (r *Replica) addPending(base, next record.Offset, acksAll bool, ticket Tick
 	copy(r.pending[i+1:], r.pending[i:])
 	r.pending[i] = pendingProduce{ticket: ticket, base: base, recordCount: int32(next - base), acksOne: !acksAll}
 	if !acksAll {
-		r.pendingAcksOne++
 		r.acksOneEnd = max(r.acksOneEnd, next)
 	}
 }
@@ -57,14 +56,11 @@ func (r *Replica) completePending(out *Out) {
 		next := p.next()
 		if next <= r.highWatermark || (p.acksOne && next <= r.synced) {
 			out.Done = append(out.Done, Done{Ticket: p.ticket, Base: p.base})
-			if p.acksOne {
-				r.pendingAcksOne--
-			}
 			continue
 		}
 		// This entry must wait. Later ones end no earlier, so they are not committed either, and can complete
 		// only if they have acks=1 and are synced.
-		if next > r.synced || r.pendingAcksOne == 0 {
+		if next > min(r.synced, r.acksOneEnd) {
 			break
 		}
 		r.pending[kept] = p
@@ -87,9 +83,6 @@ func (r *Replica) failPending(from record.Offset, err error, out *Out) {
 	}
 	for _, p := range r.pending[i:] {
 		out.Done = append(out.Done, Done{Ticket: p.ticket, Base: -1, Err: err})
-		if p.acksOne {
-			r.pendingAcksOne--
-		}
 	}
 	r.pending = r.pending[:i]
 }

@@ -117,8 +117,6 @@ type Replica struct {
 	appends []pendingAppend
 	// pending are the unacknowledged produces, sorted by end offset.
 	pending []pendingProduce
-	// pendingAcksOne counts the entries of pending that have acks=1.
-	pendingAcksOne int
 	// acksOneEnd bounds the records that this broker may have acknowledged without a commit, even before it started.
 	acksOneEnd record.Offset
 	// leaderState is nil unless the replica is a leader with followers.
@@ -313,14 +311,10 @@ func (r *Replica) checkInvariants() {
 		}
 	}
 	assert.That(end == r.logEnd, "replica: appends in flight do not reach the log end")
-	acksOne := 0
 	for i, p := range r.pending {
 		assert.That(i == 0 || r.pending[i-1].next() <= p.next(), "replica: pending produces out of order")
-		if p.acksOne {
-			acksOne++
-		}
+		assert.That(!p.acksOne || p.next() <= r.acksOneEnd, "replica: pending acks=1 produce beyond its bound")
 	}
-	assert.That(acksOne == r.pendingAcksOne, "replica: pending produces miscounted")
 	for i := 1; i < len(r.epochs); i++ {
 		assert.That(r.epochs[i-1].Epoch < r.epochs[i].Epoch && r.epochs[i-1].Start <= r.epochs[i].Start, "replica: epochs out of order")
 	}

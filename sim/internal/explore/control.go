@@ -195,7 +195,7 @@ func (d *decision) receive(m *message, p *metadata.Partition, reports *controlle
 			HighWatermark: m.highWatermark, End: m.offset,
 		}})
 		const waitForever = -1
-		d.commit(d.ElectCandidates(d.image, reports.ReadyElections(d.image, m.from, waitForever)))
+		d.commit(d.ElectCandidates(d.image, reports.ReadyElections(d.image, m.from, waitForever, nil)))
 	}
 	return false
 }

@@ -2,6 +2,7 @@ package script
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -96,5 +97,31 @@ func TestShareGroupConsumesAcrossABrokenLink(t *testing.T) {
 			status, _ := e.Machine(2).Node.Table().Glance(storage.LogID{Topic: e.topicID(deadLetters)})
 			return status.HighWatermark > 0
 		})
+	})
+}
+
+func TestIdlePartitionDoesNotWaitAnewForADisconnectedFollower(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 3, 1)
+		e.produce(acksAll, message{})
+		e.block(2, 3)
+		e.RunFor(20 * time.Second)
+		e.require(e.inSync(3), "the follower has left the ISR of an idle partition")
+		start := e.Kernel.Now()
+		e.produce(acksAll, message{})
+		took := e.Kernel.Now().Sub(start)
+		e.require(took < time.Second, "the write took %v", took)
+	})
+}
+
+func TestWriteThatDoesNotWaitLeavesADisconnectedFollowerItsTime(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 3, 1)
+		e.block(2, 3)
+		e.RunFor(20 * time.Second)
+		e.produce(1, message{})
+		e.never(4*time.Second, "the follower leaves the ISR", func() bool { return !e.inSync(3) })
 	})
 }

@@ -210,3 +210,89 @@ func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 	mustPlay(t, restore(false))
 	requireViolation(t, "ISR and ELR have all committed records", restore(true))
 }
+
+func TestBrokersThatFailTogetherStayEligible(t *testing.T) {
+	for _, crash := range []func(*cluster.Machine){(*cluster.Machine).Kill, (*cluster.Machine).PowerOff} {
+		mustPlay(t, func(e *env) {
+			e.config.MinISR = 2
+			e.boot(4, 1)
+			e.create(topic, 1, 2, 3, 4)
+			e.RunFor(10 * time.Second)
+			for _, m := range e.Machines[1:] {
+				m.HeldDown = true
+				crash(m)
+			}
+			e.settle()
+			e.requireEqual("the ELR", e.partition().ELR, []node{2, 3, 4})
+		})
+	}
+}
+
+// Voter 3 stays down. The others that are killed return at once.
+func TestPartitionDoesNotWaitAgainForAVoter(t *testing.T) {
+	for _, c := range []struct{ replicas, killed []node }{
+		{[]node{3, 1, 2}, []node{3, 1}}, {[]node{3, 1, 2}, []node{3, 2}}, {[]node{3, 1, 4}, []node{3, 1}},
+		{[]node{3, 4, 1}, []node{1, 2, 3, 4}},
+	} {
+		inEachCommitMode(t, func(e *env, mode string) {
+			e.bootWithCommit(4, mode)
+			e.create(topic, 1, c.replicas...)
+			e.produce(acksAll, message{})
+			e.RunFor(time.Second)
+			e.kill(c.killed...)
+			e.start(without(c.killed, 3)...)
+			e.RunFor(recoveryWait)
+			e.settle()
+			e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+		})
+	}
+}
+
+func TestReplicaThatReturnsLateInTheVotersWaitHasItsOwn(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.bootWithCommit(4, "isr")
+		e.create(topic, 1, 3, 4)
+		e.produce(acksAll, message{})
+		e.kill(1, 3)
+		e.start(1)
+		e.RunFor(recoveryWait - 5*time.Second)
+		e.kill(4)
+		e.start(4)
+		e.RunFor(recoveryWait - time.Second)
+		e.require(e.isLeaderless(), "the replica is trusted before it has run for the whole wait")
+		e.settle()
+	})
+}
+
+// Voter 3 is dead, node 4 has an old copy, and the ineligible replica has both records.
+func TestVotersWaitPassesOverNoRunningReplica(t *testing.T) {
+	const intact = 1
+	schedule := func(e *env) {
+		e.bootWithCommit(5, "isr")
+		e.Check.AllowDocumentedLoss()
+		e.create(topic, 1, 4, 3, intact)
+		e.produce(acksAll, message{})
+		old := e.Machine(4).Disk.Contents()
+		e.produce(acksAll, message{})
+		e.kill(intact)
+		e.settle()
+		unblock := e.block(intact, 4)
+		e.start(intact)
+		e.RunFor(3 * time.Second)
+		e.kill(3, 4)
+		unblock()
+		e.Machine(4).ReplaceFiles(0, old)
+		e.start(4)
+		e.RunFor(8 * time.Second)
+		e.kill(intact)
+		e.RunFor(15 * time.Second)
+		e.start(intact)
+		e.RunFor(recoveryWait + 5*time.Second)
+		e.requireEqual("the leader", e.partition().Leader, intact)
+	}
+	for seed := range uint64(4) { // the reports race
+		if v := play(script{"a check", schedule}, seed+1).Check.First(); v != nil {
+			t.Errorf("%s: %s", v.Check, v.Text)
+		}
+	}
+}

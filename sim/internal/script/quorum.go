@@ -123,6 +123,29 @@ func awaitAbsentNode(e *env) {
 	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
 }
 
+// restartBesideDeadVoter restarts the two running voters in turn, sometimes from an old copy. Every wait of a script is
+// shorter than pawl.recovery.wait.ms.
+func restartBesideDeadVoter(e *env) {
+	e.bootWithCommit(3, pick(e.rng, "isr", "quorum"))
+	e.create(topic, 1, 1, 2, 3)
+	restored := e.anyNode()
+	old := e.Machine(restored).Disk.Contents()
+	e.stop(e.anyNode())
+	for offset := range 2 {
+		e.RunFor(5 * time.Second) // the voters pledge
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, offset)
+		n := e.anyNode()
+		e.stop(n)
+		if n == restored {
+			e.Machine(n).ReplaceFiles(0, old)
+		}
+		e.RunFor(pick(e.rng, 0, 3*time.Second))
+		e.start(n)
+		e.settle()
+	}
+	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
+}
+
 // forkHistory restores two of three voters from old copies, and lets them commit other changes than the third has.
 func forkHistory(e *env) {
 	e.unmodelled = true

@@ -58,6 +58,7 @@ var scripts = []script{
 	{"an unclean election keeps the most records", electMostAdvanced},
 	{"a cordoned directory gets no replica", cordonDirectory},
 	{"topic policies reject exactly the violations", tightenPolicies},
+	{"recovery waits as long as configured", restartBesideDeadVoter},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -15,6 +15,10 @@ type Reports struct {
 	byNode map[metadata.NodeID]*report
 }
 
+// VotersWait returns how long the voters have waited for a node that is still absent, while a candidate ran. The brokers
+// do not count that time. It is 0 until there has been a controller for the grace period. A nil VotersWait counts nothing.
+type VotersWait func(candidate, absent metadata.NodeID, grace time.Duration) time.Duration
+
 // report is the latest list of logs from one broker.
 type report struct {
 	epoch     metadata.BrokerEpoch // of the process that sent it
@@ -69,7 +73,7 @@ func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []
 // ReadyElections returns the elections that a broker's latest report makes possible. Each report is evaluated
 // once, at the first call while its broker is active. A restarted candidate is trusted once it has
 // waited for at least wait, and never if that is negative.
-func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration) (elections []Election) {
+func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration, voters VotersWait) (elections []Election) {
 	r := rs.currentReport(image, node)
 	if r == nil || r.evaluated {
 		return nil
@@ -84,7 +88,7 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 		candidates := rs.reported(image, p, Nodes(p))
 		if includeComplete(p, candidates) {
 			elections = append(elections, rankCandidates(p, candidates))
-		} else if e, ok := rs.unverifiedElection(image, p, candidates, wait); ok {
+		} else if e, ok := rs.unverifiedElection(image, p, candidates, wait, voters); ok {
 			elections = append(elections, e)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 // unverifiedElection ends the wait for another eligible replica. The candidates may be old copies, so the logs of the
 // ineligible replicas are compared too, and one that provably extends the best candidate's wins. If such a log is more
 // advanced without that proof, either may lack committed records, and the wait goes on.
-func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration) (Election, bool) {
+func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, voters VotersWait) (Election, bool) {
 	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
 	grace := rs.grace(image, p, ineligible)
-	isWaiting := func(c Candidate) bool { return wait < 0 || c.LeaderlessFor-grace < wait }
+	isWaiting := func(c Candidate) bool { return wait < 0 || voters.waited(p, candidates, c, wait, grace)-grace < wait }
 	if len(candidates) <= int(p.Quorum.MaxBehind) || slices.ContainsFunc(candidates, isWaiting) {
 		return Election{}, false
 	}
@@ -31,6 +31,20 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 	winner := firstBest(p, ahead)
 	e.Best, e.Behind = []Candidate{winner}, append(e.Behind, e.Best...)
 	return e, rs.extends(winner, best.Log)
+}
+
+// waited returns how long a candidate has waited for all the eligible replicas that have not reported.
+func (voters VotersWait) waited(p *metadata.Partition, candidates []Candidate, c Candidate, wait, grace time.Duration) time.Duration {
+	if voters == nil || c.LeaderlessFor >= wait { // the broker may have counted its own wait as a voter
+		return c.LeaderlessFor
+	}
+	credit := wait
+	for _, node := range p.ELR {
+		if !slices.ContainsFunc(candidates, func(other Candidate) bool { return other.Node == node }) {
+			credit = min(credit, voters(c.Node, node, grace))
+		}
+	}
+	return c.LeaderlessFor + credit
 }
 
 // grace returns how much longer an election waits for some replicas' reports. Nodes that start together do not register at

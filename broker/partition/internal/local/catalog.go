@@ -80,9 +80,9 @@ func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, b
 		c.Node.Brokers[i] = replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active, DiskFull: b.DiskFull, Rack: b.Rack}
 		j, wasKnown := slices.BinarySearchFunc(previous, b.Node, compareBrokerID)
 		c.Node.Brokers[i].Disconnected = !wasKnown || previous[j].Disconnected
-		c.Node.Brokers[i].ActiveSince = now
+		c.Node.Brokers[i].ActiveSince, c.Node.Brokers[i].FetchDue = now, now
 		if wasKnown && previous[j].Active {
-			c.Node.Brokers[i].ActiveSince = previous[j].ActiveSince
+			c.Node.Brokers[i].ActiveSince, c.Node.Brokers[i].FetchDue = previous[j].ActiveSince, previous[j].FetchDue
 		}
 		c.anyDirFault = c.anyDirFault || b.DirFull || b.DirOffline
 		if b.DiskFull || b.DirFull {
@@ -92,6 +92,13 @@ func (c *Catalog) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, b
 }
 
 func compareBrokerID(b replica.Broker, id metadata.NodeID) int { return int(b.ID) - int(id) }
+
+// ExpectFetch sets when the next Fetch of a broker is due, if it is connected.
+func (c *Catalog) ExpectFetch(id metadata.NodeID, due clock.Instant) {
+	if i, ok := slices.BinarySearchFunc(c.Node.Brokers, id, compareBrokerID); ok && !c.Node.Brokers[i].Disconnected {
+		c.Node.Brokers[i].FetchDue = due
+	}
+}
 
 // SetConnected sets whether a registered broker can fetch from this one, and reports whether that has changed.
 func (c *Catalog) SetConnected(id metadata.NodeID, connected bool) (changed bool) {

@@ -46,7 +46,9 @@ var faults = []fault{
 	{name: "stopped", inject: stop, cause: `.`},
 	{name: "stopped-renamed", inject: stop, cause: `.`, clientSetting: "librdkafka:client.software.name=other"},
 	{name: "killed", inject: kill, cause: `is not running`},
-	{name: "full-crash", inject: crashAll, repair: startLateNode, cause: `.`, extraHold: time.Minute}, // pawl.recovery.wait.ms may pass twice
+	{name: "full-crash", inject: crashAll, repair: startLateNode, cause: `.`, extraHold: time.Minute}, // for pawl.recovery.wait.ms
+	{name: "second-restarted", inject: restartBesideDeadNode(stop), repair: startBystander, cause: `.`, extraHold: time.Minute},
+	{name: "second-killed", inject: restartBesideDeadNode(kill), repair: startBystander, cause: `.`, extraHold: time.Minute},
 	{name: "silent", inject: silence, cause: unresponsive},
 	{name: "paused", inject: pause, repair: resume, cause: unresponsive},
 	{name: "leader-peers", role: leaderOnly, inject: cutFromPeers, cause: unresponsive},
@@ -75,6 +77,7 @@ func cutFromBystander(b *testbed)  { cut(b.t, b.victim, b.bystander) }
 func cutFromClients(b *testbed)    { cut(b.t, b.victim, clientHost) }
 func dropLargePackets(b *testbed)  { dropAbove(b.t, 1400, b.victim, b.controller, b.bystander) }
 func startLateNode(b *testbed)     { must(b.t, b.node(b.controller).Start()) }
+func startBystander(b *testbed)    { must(b.t, b.node(b.bystander).Start()) }
 func freezeDisk(b *testbed)        { b.journalDisk(b.victim).freeze(b.t) }
 func thawDisk(b *testbed)          { b.journalDisk(b.victim).thaw(b.t) }
 func fillDisk(b *testbed)          { b.journalDisk(b.victim).fill(b.t) }
@@ -94,6 +97,16 @@ func stop(b *testbed) {
 func restart(b *testbed) {
 	stop(b)
 	must(b.t, b.node(b.victim).Start())
+}
+
+// restartBesideDeadNode kills the bystander, and restarts the victim once either system has had the time to fence that.
+func restartBesideDeadNode(end func(*testbed)) func(*testbed) {
+	return func(b *testbed) {
+		b.node(b.bystander).Kill()
+		time.Sleep(20 * time.Second)
+		end(b)
+		must(b.t, b.node(b.victim).Start())
+	}
 }
 
 // crashAll kills all nodes, and starts two of them. As after a crash under load, each of the two has uncommitted records
