@@ -22,15 +22,15 @@ var witnessSchedules = []struct {
 	{name: "P1 and P4, the holder is cut off", steps: "away A, 5s, away L, 20s"},
 	{name: "P1, a second pledge", steps: "away A, 5s, heal, lose L F pledge release, lose F L pledge release, 300ms, cut A, 4s, away F, 4s"},
 	{name: "P1, a former voter", steps: "away A, 5s, cut L, campaign F, 1s"},
-	{name: "P2, an old copy", steps: "lose L F append, 1s, kill L, restore L, lose A L raft append, lose A F raft append, start L, 1s, cut A, 8s"},
-	{name: "P2 and P3, an unsaved vote", steps: "away A, lose L F pledge, 5s, away A, lose F L raft, campaign F, 2s"},
+	{name: "P2, an old copy", steps: "away A, 5s, away L, 20s, restore F, away A, start F, 2s"},
+	{name: "P2 and P3, an unsaved vote", steps: "away A, lose L F pledge, 5s, away A, lose F L raft, lose F B raft, campaign F, 2s"},
 	{name: "P3, a shorter log", steps: "lose L F append, 1s, cut A, 5s"},
 	{name: "P4, a late pledge", steps: "away A, 5s, away L, 20s, late"},
 	{name: "P4, a restarted holder", steps: "away A, 5s, lose F L pledge, drain F, kill F, heal, start F, 2s, kill L, start L, 3s, away A, 6s, away L, 20s, late"},
 	{name: "P5, a release", steps: "away A, 5s, heal, 1s, away L, 5s"},
 	{name: "P5, an overtaken pledge", steps: "away A, 5s, lose F L pledge, drain F, heal, 1s, away F, 5s, away L, 20s, late"},
 	{name: "P5, an earlier release", steps: "away F, 5s, heal, 1s, away A, 5s, lose F L pledge, 200ms, kill F, away A, start F, 5s, " +
-		"heal, lose F L released, 300ms, heal, 1s, away A, 5s, away F, 300ms, late, 5s"},
+		"heal, lose F L released, 300ms, heal, 1s, away A, 5s, away F, 300ms, late L, 5s"},
 	{name: "P6, a process that waits", steps: "away A, 7s, drain F, kill F, away L, start F, 12s", wait: 5 * time.Second},
 	{name: "P7, a process that asks", steps: "away A, 5s, drain F, kill F, lose F L pledge, start F, 1s, away L, 20s"},
 	{name: "P7, a pledge in flight", steps: "away A, 5s, lose F L pledge, drain F, kill F, start F, 1s, away L, 20s, late"},
@@ -51,7 +51,7 @@ func TestWitnessSchedules(t *testing.T) {
 			steps := strings.Split(s.steps, ", ")
 			extra := all[rng.IntN(len(all))]
 			// An old copy is tolerated only among three voters, and while no wait expires.
-			if seed > 0 && extra != "restore L" && !strings.HasPrefix(extra, "remove") {
+			if seed > 0 && extra != "restore F" && !strings.HasPrefix(extra, "remove") {
 				steps = slices.Insert(steps, rng.IntN(len(steps)), extra)
 			}
 			t.Run(s.name, func(t *testing.T) {
@@ -65,10 +65,10 @@ func TestWitnessSchedules(t *testing.T) {
 func playSchedule(t *testing.T, wait time.Duration, steps []string) {
 	w := witnessWorld{world: calmWorld(t, plan{voters: 3, others: 1, recovery: true, wait: wait}), voted: map[uint64]uint64{}}
 	l := w.leader()
-	nodes := map[string]*actor{"L": l, "F": w.others(l)[0], "A": w.others(l)[1]}
+	nodes := map[string]*actor{"L": l, "F": w.others(l)[0], "A": w.others(l)[1], "B": w.nodes[3]}
 	l.driftPercent, nodes["F"].driftPercent = -10, 10
 	w.play([]string{"2s"}, nodes)
-	w.filter, w.copies = w.carry, [][][]byte{slices.Clone(l.disk)}
+	w.filter, w.copies = w.carry, [][][]byte{slices.Clone(nodes["F"].disk)}
 	for _, step := range steps {
 		w.play(strings.Fields(step), nodes)
 	}
@@ -98,8 +98,10 @@ func (w *witnessWorld) play(step []string, nodes map[string]*actor) {
 		}
 	case "late":
 		for _, m := range w.late {
-			w.deliver(m.Marshal())
-			w.checkWitnesses()
+			if a == nil || m.To == a.id {
+				w.deliver(m.Marshal())
+				w.checkWitnesses()
+			}
 		}
 	case "drain":
 		w.call(a, func(q *Quorum, out *Out) { q.Stopping(w.clockOf(a), out) })
