@@ -57,10 +57,11 @@ var kinds = []struct{ title, patterns, rule string }{
 	{"Another link is cut", "cut/voter+voter/lasting cut/voter+broker/lasting cut/broker+broker/lasting", "[the follower leaves the ISR, and requests are relayed](cluster.md#broken-links)"},
 	{"A node's links drop large packets", "drop-large/controller/lasting drop-large/voter/lasting", "a [handover](cluster.md#broken-links)"},
 	{"All nodes lose power for 2 s", "three-isr/power-off/all/2s three-quorum/power-off/all/2s", "the replicas compare their logs"},
-	{"One of three nodes stays down while others restart", "kill/all/2s/one-lost stop/voter+voter/2s/after-loss", "[`pawl.recovery.wait.ms`](../applications/guarantees.md#one-nodes-files)"},
+	{"One of three nodes is dead, and another restarts", "stop/voter+voter/2s/after-loss", "the third [vouches for it](../../broker/quorum/DESIGN.md#pledges)"},
+	{"All three nodes crash, and one stays down", "kill/all/2s/one-lost", "[`pawl.recovery.wait.ms`](../applications/guarantees.md#one-nodes-files)"},
 	{"All three brokers lose power for 50 s beside dedicated controllers, and one stays down", "dedicated-isr/power-off/brokers/50s/one-lost",
-		"the same wait, from their return"},
-	{"All five nodes crash, and one of the three voters stays down", "voter-lost", "the voters wait, and with quorum commit the partitions then wait again"},
+		"the power cut itself"},
+	{"All five nodes crash, and one of the three voters stays down", "voter-lost", "the voters wait, which counts for the partitions too"},
 }
 
 func TestManualHasTheAcceptedResults(t *testing.T) {
