@@ -35,7 +35,7 @@ func (s *adminStory) compare(lines []string) []metadata.Record {
 		b, _ := s.m.Broker(node)
 		reports.Put(node, b.Epoch, []candidate.Log{l})
 	}
-	elections := reports.ReadyElections(s.m, node, 45*time.Second, nil)
+	elections := reports.ReadyElections(s.m, node, 45*time.Second)
 	fmt.Fprintln(&s.b, "elections:", len(elections))
 	return s.result(s.c.ElectCandidates(s.m, elections))
 }

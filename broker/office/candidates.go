@@ -29,7 +29,7 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
 	image := o.log.ProposedImage()
-	elections := o.candidates.ReadyElections(image, node, o.recoveryWait, o.votersWait)
+	elections := candidate.ReadyElections(&o.candidates.Reports, image, node, o.recoveryWait, o.votersWait)
 	for _, e := range elections {
 		logElection(image, e, out)
 	}

@@ -211,7 +211,7 @@ func (n *node) heartbeat() {
 		decoded, _ := candidate.Decode(candidate.Encode([]candidate.Log{log}))
 		w.reports.Put(n.Self, epoch, decoded)
 		const waitForever = -1
-		if elections := w.reports.ReadyElections(v.image, n.Self, waitForever, nil); len(elections) > 0 {
+		if elections := w.reports.ReadyElections(v.image, n.Self, waitForever); len(elections) > 0 {
 			w.Reached("comparison under ISR commit", !v.Quorum.Active())
 			w.Reached("comparison under quorum commit", v.Quorum.Active())
 			w.commit(w.controller.ElectCandidates(v.image, elections))

@@ -83,7 +83,7 @@ func (vs *views) intern(image metadata.Image) *view {
 		v.quorumCommit = t.Config(metadata.BrokerConfig{}).QuorumCommit
 	}
 	// Broker.Disconnected stays false. It only shortens the lag timer, which the search may fire at any step.
-	// Broker.ActiveSince stays zero. Only Replica.CutOff reads it, and only for a disconnected follower.
+	// Broker.ActiveSince and Broker.FetchDue stay zero. They matter only for a disconnected follower.
 	for b := range image.Brokers() {
 		v.brokers = append(v.brokers, replica.Broker{ID: b.Node, Epoch: b.Epoch, Active: b.Active()})
 	}
@@ -195,7 +195,7 @@ func (d *decision) receive(m *message, p *metadata.Partition, reports *controlle
 			HighWatermark: m.highWatermark, End: m.offset,
 		}})
 		const waitForever = -1
-		d.commit(d.ElectCandidates(d.image, reports.ReadyElections(d.image, m.from, waitForever, nil)))
+		d.commit(d.ElectCandidates(d.image, reports.ReadyElections(d.image, m.from, waitForever)))
 	}
 	return false
 }

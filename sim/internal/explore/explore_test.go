@@ -74,7 +74,7 @@ func TestALimitIsNoPass(t *testing.T) {
 // TestGlueKnowsEveryField fails when a type that the search fills or reads in place of broker/partition gains a field.
 func TestGlueKnowsEveryField(t *testing.T) {
 	for value, fields := range map[any]int{
-		new(replica.PartitionState): 12, new(replica.Node): 5, new(replica.Broker): 7, new(replica.Report): 6,
+		new(replica.PartitionState): 12, new(replica.Node): 5, new(replica.Broker): 8, new(replica.Report): 6,
 		new(replica.Proposal): 5, new(replica.Out): 2, new(replica.Position): 5, new(controller.CandidateLog): 8,
 	} {
 		if typ := reflect.TypeOf(value).Elem(); typ.NumField() != fields {

@@ -127,7 +127,7 @@ func TestGeneratedCleanElections(t *testing.T) {
 		}
 		waited := wait >= 0 && len(where(compared, func(c Candidate) bool { return c.LeaderlessFor < wait })) == 0
 
-		elections := s.reports.ReadyElections(s.image, statetest.Pick(c, s.valid...).Node, wait, nil)
+		elections := s.reports.ReadyElections(s.image, statetest.Pick(c, s.valid...).Node, wait)
 		c.Require(len(elections) == 1 == (verified || waited && len(compared) >= needed), "%v with %+v and a wait of %d: %+v", p, compared, wait, elections)
 		for _, e := range elections {
 			c.Reached("expired wait", !verified)

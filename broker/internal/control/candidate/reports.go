@@ -73,7 +73,12 @@ func (rs *Reports) Put(node metadata.NodeID, epoch metadata.BrokerEpoch, logs []
 // ReadyElections returns the elections that a broker's latest report makes possible. Each report is evaluated
 // once, at the first call while its broker is active. A restarted candidate is trusted once it has
 // waited for at least wait, and never if that is negative.
-func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration, voters VotersWait) (elections []Election) {
+func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wait time.Duration) []Election {
+	return ReadyElections(rs, image, node, wait, nil)
+}
+
+// ReadyElections is Reports.ReadyElections that also counts the voters' wait.
+func ReadyElections(rs *Reports, image metadata.Image, node metadata.NodeID, wait time.Duration, voters VotersWait) (elections []Election) {
 	r := rs.currentReport(image, node)
 	if r == nil || r.evaluated {
 		return nil

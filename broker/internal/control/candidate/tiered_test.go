@@ -22,7 +22,7 @@ func TestALogThatSkippedUploadedRecordsLosesATie(t *testing.T) {
 	var reports Reports
 	reports.Put(1, 1, []Log{{ID: id, LastEpoch: record.NoEpoch, Start: 9, HighWatermark: 9, End: 9}})
 	reports.Put(2, 2, []Log{{ID: id, Start: 5, HighWatermark: 9, End: 9}})
-	if elections := reports.ReadyElections(image, 2, -1, nil); len(elections) != 1 || len(elections[0].Best) != 1 || elections[0].Best[0].Node != 2 {
+	if elections := reports.ReadyElections(image, 2, -1); len(elections) != 1 || len(elections[0].Best) != 1 || elections[0].Best[0].Node != 2 {
 		t.Errorf("got %+v, want node 2 to win", elections)
 	}
 }

@@ -53,7 +53,7 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		eligible, other := extend(common, last+parity), extend(common, last+1-parity)
 		var reports Reports
 		reports.Put(1, 1, describe(p, eligible, 0, wait))
-		c.Require(len(reports.ReadyElections(image, 1, wait, nil)) == 0, "the election does not wait for a running replica's report")
+		c.Require(len(reports.ReadyElections(image, 1, wait)) == 0, "the election does not wait for a running replica's report")
 		reports.Put(2, 2, describe(p, other, c.IntN(len(common)+1), 0))
 
 		want, got := metadata.NodeID(1), metadata.NoNode
@@ -65,7 +65,7 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 			c.Reached("later fork", true)
 			want = metadata.NoNode
 		}
-		for _, e := range reports.ReadyElections(image, 2, wait, nil) {
+		for _, e := range reports.ReadyElections(image, 2, wait) {
 			got = e.Best[0].Node
 		}
 		c.Require(got == want, "%v beside %v elects %d, want %d", eligible, other, got, want)
