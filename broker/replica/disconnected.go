@@ -24,7 +24,7 @@ func (ls *leaderState) maxLag(f *followerProgress, n *Node) time.Duration {
 }
 
 // lagsSince returns when maxLag begins for an ISR member. While a write waits, the shorter time of a disconnected follower
-// runs from its missed Fetch, or each idle partition would wait anew.
+// runs from its missed Fetch, or each idle partition would repeat the wait.
 func (r *Replica) lagsSince(f *followerProgress, n *Node) clock.Instant {
 	ls, since := r.leaderState, f.caughtUpAt
 	if b, _ := n.broker(f.node); b.Disconnected && b.FetchDue > 0 && ls.connectedMeetMinimum(n) && r.awaitsCommit() {

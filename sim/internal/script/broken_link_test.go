@@ -100,7 +100,7 @@ func TestShareGroupConsumesAcrossABrokenLink(t *testing.T) {
 	})
 }
 
-func TestIdlePartitionDoesNotWaitAnewForADisconnectedFollower(t *testing.T) {
+func TestIdlePartitionDoesNotWaitAgainForADisconnectedFollower(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.boot(3, 1)
 		e.create(topic, 1, 2, 3, 1)
