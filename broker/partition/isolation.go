@@ -5,6 +5,7 @@ package partition
 // suspends each partition for which too few say so. Until that ends, it treats clients as a non-leader would.
 //
 // It also tells the other brokers that it has no lease. If they all have none, no broker has newer metadata to offer.
+// One that has a lease replies if this broker is fenced.
 
 import (
 	"fmt"
@@ -31,6 +32,9 @@ type isolation struct {
 	stale         bool // see Table.MetadataStale
 	suspended     int  // how many partitions the last review suspended
 	stalePeers    map[metadata.NodeID]stalePeer
+	// informant is the last broker to reply that this one is fenced, which counts until fencedUntil.
+	informant   metadata.NodeID
+	fencedUntil clock.Instant
 }
 
 // stalePeer is a broker's latest notice that it has no lease.
@@ -52,6 +56,12 @@ func (t *Table) Suspended(state *metadata.Partition) bool {
 func (t *Table) MayBeAhead(node metadata.NodeID, now clock.Instant) bool {
 	peer := t.isolation.stalePeers[node]
 	return now >= peer.expiresAt || peer.offset > t.catalog.Image.Offset()
+}
+
+// ReportedFenced reports whether another broker, the informant, has newer metadata in which this one is fenced.
+func (t *Table) ReportedFenced(now clock.Instant) (informant metadata.NodeID, ok bool) {
+	s := &t.isolation
+	return s.informant, now < s.fencedUntil && now >= s.LeaseEnd
 }
 
 // configure sets StaleAfter, which is also how long a leader serves without any confirmation. It asks the other replicas
@@ -134,9 +144,20 @@ func (s *isolation) notifyPeers(out *Out) {
 	}
 }
 
-func (s *isolation) handleNotice(notice *wire.LeaderCheck, now clock.Instant) {
-	if s.Broker(notice.Node) != nil {
-		s.stalePeers[notice.Node] = stalePeer{metadata.Offset(notice.SentAt), now.Add(s.StaleAfter / 2)}
+func (s *isolation) handleNotice(notice *wire.LeaderCheck, now clock.Instant, out *Out) {
+	sender, known := s.Image.Broker(notice.Node)
+	if !known {
+		return
+	}
+	offset, expiresAt := metadata.Offset(notice.SentAt), now.Add(s.StaleAfter/2)
+	if notice.Reply {
+		s.informant, s.fencedUntil = notice.Node, expiresAt
+		return
+	}
+	s.stalePeers[notice.Node] = stalePeer{offset, expiresAt}
+	servesClients := now < s.LeaseEnd && !s.Image.DedicatedController(s.Node.Self)
+	if sender.Fenced && offset < s.Image.Offset() && servesClients && s.Image.FeatureLevel() >= metadata.LevelWitness {
+		out.Checks = append(out.Checks, Check{To: notice.Node, Req: &wire.LeaderCheck{Node: s.Node.Self, Reply: true}})
 	}
 }
 

@@ -13,10 +13,10 @@ import (
 func init() {
 	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
 		switch check := r.Body.(*wire.LeaderCheck); {
+		case len(check.Partitions) == 0:
+			t.isolation.handleNotice(check, at.Now, out)
 		case check.Reply:
 			t.confirmer.handleReply(check, at, out)
-		case len(check.Partitions) == 0:
-			t.isolation.handleNotice(check, at.Now)
 		default:
 			t.confirmer.handleCheck(check, out)
 		}

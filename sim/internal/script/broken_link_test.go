@@ -1,6 +1,7 @@
 package script
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -123,5 +124,26 @@ func TestWriteThatDoesNotWaitLeavesADisconnectedFollowerItsTime(t *testing.T) {
 		e.RunFor(20 * time.Second)
 		e.produce(1, message{})
 		e.never(4*time.Second, "the follower leaves the ISR", func() bool { return !e.inSync(3) })
+	})
+}
+
+func TestBrokerOmitsItselfWhileAnotherReportsItFenced(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.create(topic, 1, 2)
+		noTopics := []kmsg.MetadataRequestTopic{}
+		listsItself := func(topics []kmsg.MetadataRequestTopic) bool {
+			resp := e.send(e.conns, 2, &kmsg.MetadataRequest{Topics: topics})().(*kmsg.MetadataResponse)
+			lists := func(id int32) bool {
+				return slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id })
+			}
+			e.require(lists(resp.ControllerID), "the controller %d is not listed", resp.ControllerID)
+			return lists(2)
+		}
+		e.block(2, 1)
+		e.repeat("omitting the fenced broker", func() bool { return !listsItself(noTopics) })
+		e.require(listsItself(nil), "the broker is omitted beside a partition that it still serves")
+		e.block(2, 3)
+		e.repeat("listing the broker when no other is known to run", func() bool { return listsItself(noTopics) })
 	})
 }
