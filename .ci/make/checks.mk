@@ -1,0 +1,179 @@
+##@ Checks before a commit, and in CI
+.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-incidents tighten-incidents test-mutants check vet vet-platforms staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
+
+CI_SEEDS ?= 1-500
+CI_NODES ?= 0
+CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
+# Mutants that lose, duplicate, reorder, serve stale data and stall. The promises alone must kill them.
+CI_HARM  ?= R-ack,T02b,T-gap,R14b,L12
+SECOND_SIM ?= bin/pawlsim-invariants
+FUZZTIME ?= 20s
+CHECKS   ?= 20000
+RUNS     ?= 1
+FRESH_SEEDS ?= 500
+SEQUENCES ?= 1-50
+CI_REQUESTS ?= 3000
+
+# Build tags of the tests that `go test ./...` leaves out.
+TAGS = availability,azure,containers,interop,kerberos,monitoring,outages,s3,scale,soak,upgrade
+
+# The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
+PROCESS_TESTS = ./cmd/pawl ./maelstrom
+SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore drill checker/delay script migration scale measure scenario)
+SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
+
+# unit-tests FLAGS,PACKAGES: tests those that are in neither PROCESS_TESTS nor SIM_TESTS. Many wait for timers, so more run than there are cores.
+unit-tests = $(GOTEST) -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
+	grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))")
+
+test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
+	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
+
+# The first list of steps mostly waits for timers, and the second only computes.
+STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
+
+test-long: build ## the rest of CI, which needs the packages that .ci/run installs
+	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
+		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
+		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring test-outages test-containers-short \
+		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
+		test-sim test-seeds test-incidents test-sequences test-harm
+
+release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
+	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
+		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
+		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" \
+		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo
+	@$(STEPS) compare-cpu
+
+.PHONY: test-changed coverage govulncheck
+test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
+	@GO="$(GO)" .ci/test-changed '$(BASE)'
+
+coverage: ## each package's statement coverage by its own short tests, in bin/coverage.html (PACKAGES=./...)
+	@mkdir -p bin
+	$(GOTEST) -short -timeout 1h -coverprofile bin/coverage.out $(or $(PACKAGES),./...)
+	$(GO) tool cover -html bin/coverage.out -o bin/coverage.html
+
+govulncheck: ## known vulnerabilities in the code that the programs call (queries vuln.go.dev)
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./cmd/...
+
+test-short test-changed coverage: LONG_TESTS =
+test-short: ## test-unit with fewer generated cases, and without the long tests
+	@echo "Compiling and testing; each package prints a line. The first run takes several minutes."
+	@$(call unit-tests,-short,./...)
+
+test-smoke: ## a few tests of test-processes and test-sim
+	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
+	@$(call again,$(SYSTEM_TEST) ./systemtest/links)
+
+test-slow: ## test-unit for the packages in which test-short does less, without test-lab
+	@$(call unit-tests,-skip ^TestLabExperiment,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
+
+test-unit: ## the Go tests, except those of test-processes and test-sim
+	@$(call unit-tests,,./...)
+
+# Go's test cache does not notice changes to a binary that a test builds, hence -count=1. The longest packages start first.
+test-processes: ## the nested module of system tests, and the other Go tests that start brokers as processes, except those of make maelstrom
+	@$(call again,$(SYSTEM_TEST) -count=1 -p 3 -timeout 30m $(if $(MAELSTROM),,-skip "$(HARNESS_TESTS)") \
+		$(PROCESS_TESTS:./%=../../%) $(addprefix ./systemtest/,disaster disks mirroring kill9 tiering upgrade) ./...)
+
+test-sim: ## the Go tests that run whole simulations
+	@$(call again,$(GOTEST) -timeout 1h $(SIM_TESTS))
+
+test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
+	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
+
+DRAW_SEEDS = first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1))
+
+.PHONY: test-fresh-seeds
+test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
+	@$(DRAW_SEEDS); \
+	echo "fresh seeds of the simulator: $$seeds"; \
+	bin/pawlsim sweep --once --seeds $$seeds || { printf '\nTo repeat this: bin/pawlsim sweep --once --seeds %s\n' $$seeds >&2; exit 1; }
+
+test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
+	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
+
+.PHONY: test-sequences test-fresh-sequences
+test-sequences: bin/pawlsim ## clients must resume after generated sequences of faults (SEQUENCES=1-50)
+	@$(call again,bin/pawlsim incidents --sequences $(SEQUENCES))
+
+test-fresh-sequences: bin/pawlsim ## the same for seeds that it draws and prints, beside the latest release (FRESH_SEEDS=500)
+	.ci/with-release $(LATEST_RELEASE) '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/bin/pawlsim-$(LATEST_RELEASE) ./cmd/pawlsim'
+	@$(DRAW_SEEDS); set -x; bin/pawlsim incidents --sequences $$seeds --baseline bin/pawlsim-$(LATEST_RELEASE)
+
+tighten-incidents: bin/pawlsim ## write new and improved results to sim/incidents.txt, and to the manual's table
+	bin/pawlsim incidents --accepted sim/incidents.txt --tighten $(INCIDENTS)
+	$(GOTEST) -count=1 ./sim/cli/internal/incident -run Accepted -rewrite
+
+test-harm: build ## the promises alone must kill a mutant for each kind of harm (CI_HARM)
+	@$(call again,bin/pawlsim zoo --checks promises --id $(CI_HARM))
+
+test-lab: ## the exercises of docs/simulation/lab.md
+	@$(call again,$(GOTEST) -count=1 -timeout 30m ./sim/lab)
+
+test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
+	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
+	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
+
+check: vet staticcheck ## all static checks of the product and the system tests
+
+vet: ## gofmt, go vet and pawlvet
+	@unformatted=$$(gofmt -l $(SOURCES)); if [ -n "$$unformatted" ]; then \
+		printf 'not formatted:\n%s\nTo fix this: gofmt -w %s\n' "$$unformatted" "$$(echo $$unformatted)" >&2; exit 1; fi
+	@$(call again,$(IN_WORKSPACE) $(GO) vet -tags $(TAGS) work)
+	@$(call again,$(IN_WORKSPACE) $(GO) run ./cmd/pawlvet work)
+
+vet-platforms: ## go vet for macOS, and of pawl, pawltest and pawlsim for Windows
+	@$(call again,GOOS=darwin GOARCH=arm64 $(GO) vet ./...)
+	@$(call again,GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/pawl/... ./cmd/pawlsim)
+
+staticcheck: ## Staticcheck, which takes minutes the first time
+	@$(call again,GOGC=300 $(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
+
+check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
+	@$(call check-module,workloads/internal/bench/plot)
+
+check-packaging: ## the same for the module of the packaging tests
+	@$(call check-module,workloads/internal/systemtest/packaging,-tags "helm qemu")
+
+# Without the workspace, Go would compile pawl again. test-packaging builds an application without one.
+test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
+	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp cmd/pawl/pawltest/examples/* "$$copy" && cd "$$copy" && \
+		$(GO) mod edit -replace "github.com/pawlbroker/pawl=$(CURDIR)" && $(GO) work init . "$(CURDIR)" && \
+		$(GO) vet -tags synctests && $(GOTEST) -tags synctests -count=1 -cpu 1
+
+console-check: ## ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
+	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
+	@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
+
+APICHECK = GOGC=300 $(GO) run ./cmd/pawlvet/internal/apicheck
+API_ADDITIONS = -additions cmd/pawlvet/internal/apicheck/additions.txt
+
+apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE, and add only what api-additions listed (needs the git history)
+	@$(call each-release,$(APICHECK) $$([[ $$RELEASE_COMMIT != $(LATEST_RELEASE)* ]] || echo $(API_ADDITIONS)) "$$RELEASE_SOURCE" .)
+
+api-additions: ## list the Go names that were exported since the latest release, so that apidiff allows them
+	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
+
+##@ Longer Go tests
+.PHONY: race race-hosts fuzz rapid
+
+race: ## all tests with the race detector and the expensive assertions
+	@$(call again,CGO_ENABLED=1 $(GO) -C workloads/internal test -race work)
+
+race-hosts: ## the race detector on the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler; RACE names other packages)
+	@$(call again,packages="$(or $(RACE),$$($(GO) run ./cmd/pawlvet/internal/racelist))" && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)
+
+fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
+	@for file in $$(grep -rlE --include='*_test.go' '^func Fuzz' $(SOURCES) | sort); do \
+		for target in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' $$file); do \
+			cmd="$(GO) -C $$(dirname $$file) test -run ^$$ -fuzz ^$$target\$$ -fuzztime $(FUZZTIME)"; \
+			echo "$$cmd"; $$cmd || { printf '\nTo repeat this: %s\n' "$$cmd" >&2; exit 1; }; \
+		done; \
+	done
+
+rapid: ## all property tests with fresh seeds, which it prints, and more cases than the default 100 (RUNS=1 CHECKS=20000)
+	@GO="$(GO)" .ci/properties $(RUNS) $(CHECKS) $(SOURCES)

@@ -1,0 +1,49 @@
+##@ Packages, containers and Kubernetes
+.PHONY: test-containers test-containers-short test-pods podman java-tools
+
+test-packaging: ## test the archives and make install (Linux; needs zip and unzip)
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
+
+IN_PODMAN = -count=1 -v -exec "env PAWL=$(abspath $(or $(PAWL),bin/pawl)) $(1) $(CURDIR)/.ci/with-podman"
+
+test-containers-short: podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
+	$(SYSTEM_TEST) $(call IN_PODMAN) -timeout 30m -tags containers ./systemtest/containers -short $(CONTAINERS)
+
+CONTAINER_DATA = workloads/internal/systemtest/containers/testdata
+CONTAINER_TOOLS = bin/outages bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
+
+test-containers: podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) $(HELM) ## the images, Compose, Testcontainers, the Debian unit and the chart's pods under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
+	$(GO) mod download
+	$(SYSTEM_TEST) $(call IN_PODMAN,DEBIAN_ROOT=$(CURDIR)/bin/debian-systemd.tar) -timeout 2h -tags containers ./systemtest/containers \
+		-compose $(abspath $(COMPOSE)) $(CONTAINERS)
+	$(if $(CONTAINERS),,@$(MAKE) --no-print-directory test-pods)
+
+test-pods: podman $(if $(PAWL),,bin/pawl) $(HELM) ## the part of test-containers that runs the chart's pods (needs the git history)
+	$(HELM_TEST) $(call IN_PODMAN) -run ^TestPods $(CONTAINERS)
+
+test-image: ## the part of test-containers that builds the Dockerfile and runs its images
+	@$(MAKE) --no-print-directory test-containers CONTAINERS="-run 'TestImage|TestTestcontainers'"
+
+test-deb: ## the part of test-containers that installs the Debian package under systemd
+	@$(MAKE) --no-print-directory test-containers CONTAINERS="-run TestDebian"
+
+# The tests replace the package's binary by PAWL.
+bin/pawl.deb: deploy/dist.sh $(wildcard deploy/debian/*)
+	GO=$(GO) VERSION=1.2.3 deploy/dist.sh $@.partial linux/$$($(GO) env GOARCH)
+	mv $@.partial/*.deb $@ && rm -r $@.partial
+
+HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
+
+test-helm: $(HELM) ## lint and render the Helm chart (needs the git history; installs Helm unless HELM names it)
+	@$(call again,$(HELM_TEST) -run ^TestChart)
+
+test-kubernetes: $(HELM) $(KUBE_BIN)/kube-apiserver ## install the chart on a Kubernetes control plane on loopback (also needs micromamba or KUBE_BIN)
+	@$(call again,$(HELM_TEST) -v -run ^TestKubernetes -kube-bin $(abspath $(KUBE_BIN)))
+
+manifest: $(HELM) ## generate deploy/statefulset.yaml from the chart
+	$(HELM_TEST) -run ^TestChartGeneratesManifest -rewrite
+
+test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (Linux; needs qemu-user)
+	@command -v qemu-aarch64 >/dev/null || { echo "install qemu-user" >&2; exit 1; }
+	CGO_ENABLED=0 GOARCH=arm64 $(GO) build -o bin/arm64/ ./cmd/pawl ./cmd/pawlsim
+	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)

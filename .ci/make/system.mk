@@ -1,0 +1,96 @@
+##@ Tests with real processes
+.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-image test-deb test-helm test-kubernetes manifest test-arm64
+
+KILLS    ?= 50
+COMMIT   ?= isr quorum switch
+DAMAGES  ?= -1
+SOAK     ?=
+AVAIL    ?=
+REQUESTS   ?= 100000
+
+interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
+
+test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript")
+	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
+		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
+
+avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
+	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
+
+.PHONY: test-serializers
+test-serializers: ## round trips of generated schemas between Confluent's serializers and pawl (needs Python and npm; SEED=1)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
+
+test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
+	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./systemtest/tiering $(S3))
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -tags s3 -run S3 ./systemtest/disaster)
+
+test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
+	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -timeout 30m -tags s3 -run S3 ./systemtest/tiering -budgets 1)
+
+test-azure: $(AZURITE) ## the store tests, a tiered topic and a backup on Azurite, which this installs with npm unless AZURITE names azurite-blob
+	@$(call again,.ci/with-azure $(AZURITE) $(GOTEST) -count=1 -run /azure ./internal/objstore)
+	@$(call again,.ci/with-azure $(AZURITE) $(SYSTEM_TEST) -count=1 -tags azure -run Azure ./systemtest/tiering)
+
+conformance: ## compare responses with Apache Kafka's, with and without an authorizer, and on three nodes (needs a JDK and Maven; CONFIGS=secured,default,three-nodes, REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
+	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+
+.PHONY: kafka-tests kafka-tests-sample
+KAFKA_TESTS = workloads/internal/systemtest/kafkatests
+SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+
+kafka-tests: $(if $(PAWL)$(KAFKA)$(RECOUNT),,bin/pawl) bin/kafka-tests/classes ## Apache Kafka's own integration tests against pawl; needs Linux, a JDK and Maven (TESTS=classes, RESUME=1, RECOUNT=1, RECORD=1, KAFKA=1, PAWL=binary)
+	@java $(SHORT_JVM) -cp bin/kafka-tests/classes -Dsource=$(KAFKA_TESTS) -Dbuild=bin/kafka-tests \
+		-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),bin/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
+		-Dworkers=$(WORKERS) -Dhang=$(HANG) -Dresume=$(RESUME) -Drecount=$(RECOUNT) -Drecord=$(RECORD) runner.Main $(TESTS)
+
+kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the tests of its runner
+	@$(MAKE) --no-print-directory kafka-tests TESTS="$$(grep -v '^#' $(KAFKA_TESTS)/sample.txt | xargs)"
+	@$(call again,$(SYSTEM_TEST) -count=1 -tags interop ./systemtest/kafkatests)
+
+.PHONY: test-kerberos
+test-kerberos: bin/kerberos bin/kafka ## clients, peers, commands and a link from Kafka against a private MIT KDC (needs Debian, kcat, a JDK and Maven)
+	@$(call again,$(SYSTEM_TEST) -count=1 -timeout 30m -tags kerberos ./systemtest/kerberos)
+
+kill9: ## kill -9 real brokers under load, and damage each kind of file of one; nothing acknowledged may be lost (KILLS=50 DAMAGES=-1, which is all; COMMIT="isr quorum switch"; JOURNAL_VOLUME=1)
+	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode) $(if $(JOURNAL_VOLUME),-journal-volume));)
+	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
+
+upgrade: ## upgrade a three-node cluster of each of RELEASES, or of RELEASE, node by node under load, and compare routine jobs (needs the git history)
+	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run "^(TestRollingUpgrade|TestRoutineJobs)" ./systemtest/upgrade)
+
+fixtures: ## write the data directories of RELEASE that the tests open (once per release)
+	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
+	.ci/with-release $(RELEASE) '$(SYSTEM_TEST) -count=1 -tags upgrade -run ^TestWriteFixtures ./systemtest/upgrade -fixtures $(RELEASE)'
+
+monitoring: console-check ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
+	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
+	tests=$$(sed -nE 's/^func (Test[A-Za-z0-9_]*)\(.*/\1/p' $$files | paste -sd '|' -); \
+	dirs=$$(printf '../../%s\n' $$files | xargs -n1 dirname | sort -u); \
+	set -x; $(SYSTEM_TEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
+
+availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+
+.PHONY: outages bench-distance test-outages compare-clients
+outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
+	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$(($(if $(BASELINE),2,6) * $$(nproc))) \
+		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka) $(OUTAGES)
+
+bench-distance: ## replication with 2, 20 and 70 ms between nodes and over a narrow link, on the hosts of make outages (KAFKA=1, BASELINE=commit)
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Distance|SharedLink' -parallel 1 $(OUTAGES)"
+
+compare-clients: ## fail if real clients fare worse than with the latest release, in the outages or on a shared link (BASELINE=commit)
+	@$(MAKE) --no-print-directory outages BASELINE=$(or $(BASELINE),$(LATEST_RELEASE)) OUTAGES="-run 'SharedLink|AcksOne|OtherClients|Outage' -load 9s $(OUTAGES)"
+
+test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times
+	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 \
+		-faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume"
+
+soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestSoak ./systemtest/soak $(SOAK))
+
+soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./systemtest/soak $(SOAK))
