@@ -66,6 +66,7 @@ func (n *Net) DropLargePackets(from, to Host) { n.path(from, to).blackHoles++ }
 func (n *Net) PassLargePackets(from, to Host) {
 	if p := n.path(from, to); p.blackHoles > 0 {
 		p.blackHoles--
+		n.MarkDisturbed(from, to, n.kernel.Now()) // even if no packet is waiting
 		n.resume(p)
 	}
 }
