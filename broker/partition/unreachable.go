@@ -75,7 +75,7 @@ func (r *reachability) review(now clock.Instant, out *Out) {
 	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
 		r.warn("nothing has committed since its last handover", out)
-	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.hasOldUncommitted(p, now) }):
+	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.wouldLoseOldRecords(p, now) }):
 		r.warn("a handover would discard acknowledged records that are older than replica.lag.time.max.ms", out)
 	default:
 		r.unreachable = true
@@ -123,17 +123,26 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
 }
 
-// hasOldUncommitted reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag.
-func (r *reachability) hasOldUncommitted(p *local.Partition, now clock.Instant) (found bool) {
-	if !p.Replica.UnderMinISR() || !p.Replica.HasUncommittedAcks() {
-		return false
-	}
+// wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag.
+func (r *reachability) wouldLoseOldRecords(p *local.Partition, now clock.Instant) bool {
+	var eligible, active []replica.FollowerStatus
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {
-		b := r.Broker(f.Node)
-		isSuccessor := f.MayLead && b != nil && b.Active
-		found = found || isSuccessor && now >= f.CaughtUpAt.Add(r.Node.MaxLag)
+		if b := r.Broker(f.Node); b != nil && b.Active {
+			active = append(active, f)
+			if f.MayLead {
+				eligible = append(eligible, f)
+			}
+		}
 	})
-	return found
+	successors := eligible
+	if len(eligible) == 0 && p.Topic.Config.UncleanLeaderAllowed {
+		successors = active
+	}
+	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
+	return slices.ContainsFunc(successors, func(f replica.FollowerStatus) bool {
+		lacksCommitted := !f.MayLead && f.Durable < p.Replica.HighWatermark()
+		return (hasUncommitted || lacksCommitted) && now >= f.CaughtUpAt.Add(r.Node.MaxLag)
+	})
 }
 
 func (r *reachability) warn(reason string, out *Out) {

@@ -65,3 +65,16 @@ topics: {t: {replicas: [[4, 5, 6]], min.insync.replicas: 2}}, load: {duration: 6
 		}
 	}
 }
+
+func TestRepeatedHandoverCausesNoUncleanElection(t *testing.T) {
+	longtest.Skip(t)
+	file := writeScenario(t, `{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], load: {duration: 65s, rate: 1, record-bytes: 1500, backoff: 250ms},
+topics: {t: {replicas: [[1, 2, 3], [2, 3, 1], [3, 1, 2]], min.insync.replicas: 2},
+  u: {replicas: [[3, 1, 2]], min.insync.replicas: 1, unclean.leader.election.enable: true}},
+events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, nodes: [1], peers: [2], for: 45s}]}`)
+	for _, p := range decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Partitions {
+		if p.Lost > 0 {
+			t.Errorf("%s has lost %d records", p.Topic, p.Lost)
+		}
+	}
+}

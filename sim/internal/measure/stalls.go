@@ -48,7 +48,7 @@ const (
 	fewReplicas   StallReason = "too few of its replicas, or of the eligible ones, are healthy"
 	lostRecords   StallReason = "a lost disk had its last eligible replica, or records that no running replica has"
 	lateReplica   StallReason = "a replica returned after pawl.recovery.wait.ms with other records"
-	keepsAcksOne  StallReason = "a handover would discard records that were acknowledged with acks=1"
+	keepsRecords  StallReason = "a handover would discard records that were acknowledged with acks=1, or that an unclean election loses"
 	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
 	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
@@ -140,8 +140,8 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return unheardBroker
 	case p.Quorum.HandingOver() && r.hasLasting(p.Quorum.Leader, isFill):
 		return fullLeader
-	case isCutOff(p.Leader) && r.holdsAcksOne(r.Machine(p.Leader)):
-		return keepsAcksOne
+	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
+		return keepsRecords
 	case hasHandedOver && len(p.Restarted) > 0:
 		return reelected
 	case hasHandedOver && !r.isBypassed(p.Leader):
@@ -157,12 +157,13 @@ func (r *run) isBypassed(node metadata.NodeID) bool {
 	})
 }
 
-// holdsAcksOne reports whether a node leads a partition with uncommitted records that need no commit to be acknowledged.
-func (r *run) holdsAcksOne(m *cluster.Machine) bool {
+// holdsOnlyCopy reports whether a node leads a partition with acknowledged records that its successor would lack.
+func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
 	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
 		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
 		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
-		return p.Acks != -1 && status.Leads && status.HighWatermark < status.LogEnd
+		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
+		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) == 1)
 	})
 }
 

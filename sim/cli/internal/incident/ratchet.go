@@ -13,6 +13,8 @@ const (
 	// confirmingSeeds is the number of seeds in a row with which a figure must be worse. Some incidents have a rare, slow
 	// course, such as a split vote.
 	confirmingSeeds = 3
+	// handoverRecords is what a partition gets within replica.lag.time.max.ms, which a handover may discard.
+	handoverRecords = 36
 )
 
 // Ratchet holds the accepted results. Check and Tighten may be called concurrently.
@@ -192,7 +194,7 @@ func Pair(seed uint64, run, runBaseline func(seed uint64) Result) Result {
 			a.figures[i], a.tolerances[i] = max(a.figures[i], baseline[i]), columnTolerance
 		}
 		if baseline[stuck] > first.Figures[stuck] { // the failover that resumes a partition may cost acks=1 records
-			a.figures[lost] = endless
+			a.figures[lost] = max(a.figures[lost], baseline[lost]+handoverRecords)
 		}
 		if a.exceededBy(*first.Figures) == nil {
 			break
