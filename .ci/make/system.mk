@@ -71,8 +71,9 @@ monitoring: console-check ## metrics, alerts and the console against Prometheus,
 	dirs=$$(printf '../../%s\n' $$files | xargs -n1 dirname | sort -u); \
 	set -x; $(SYSTEM_TEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
-availability: build ## real processes with slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags availability ./systemtest/availability -pawl $(CURDIR)/bin/pawl $(AVAIL))
+LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/internal/systemtest/outages/loopback_*_test.go | paste -sd '|' -)
+availability: build ## the outage tests that need no root: slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run "$(LOOPBACK_TESTS)" -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
 .PHONY: outages bench-distance test-outages compare-clients
 outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")

@@ -24,16 +24,12 @@ import (
 )
 
 const (
-	// binDir has what make outages builds and downloads.
-	binDir    = "../../../../bin"
 	kafkaJars = binDir + "/kafka/*"
 	// partitions is the size of every topic.
 	partitions = 3
 	// dedicatedController is a setting that makes the first node the only voter. startNodes then gives it no broker.
 	dedicatedController = "controller.quorum.voters=1@host1.pawl.test:9093"
 )
-
-var pawlBinary = flag.String("pawl", binDir+"/pawl", "absolute path of the pawl binary for nodes and commands")
 
 var journalVolume = flag.Bool("journal-volume", false, "give each pawl node a second disk for pawl.journal.dir, which the disk faults then hit")
 

@@ -5,7 +5,6 @@ package outages
 import (
 	"flag"
 	"fmt"
-	"log"
 	"os"
 	"os/exec"
 	"path"
@@ -23,7 +22,6 @@ var (
 	minHold     = flag.Duration("min-hold", 20*time.Second, "time before which no row ends early")
 	mustResume  = flag.Bool("must-resume", false, "hold each fault until all clients resume, and fail if they do not")
 	withVerify  = flag.Bool("verify", false, "also run pawl verify, and hold each fault for all of -hold")
-	burners     = flag.Int("burners", 0, "busy processes in each healthy row; they slow the other rows too")
 )
 
 const (
@@ -40,15 +38,19 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == franzArgument {
 		runFranz(os.Args[2:])
 	}
+	m.Run()
+}
+
+// requireSandbox fails the test on a machine that cannot create sandboxes.
+func requireSandbox(t *testing.T) {
 	if os.Geteuid() != 0 {
-		log.Fatal("these tests need root, to create network namespaces and mount disk images")
+		t.Fatal("these tests need root, to create network namespaces and mount disk images")
 	}
 	for _, tool := range []string{"ip", "nft", "mkfs.ext4", "mkfs.xfs", "fsfreeze", "nsenter", "kcat"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			log.Fatalf("%v; install iproute2, nftables, e2fsprogs, xfsprogs, util-linux and kcat", err)
+			t.Fatalf("%v; install iproute2, nftables, e2fsprogs, xfsprogs, util-linux and kcat", err)
 		}
 	}
-	m.Run()
 }
 
 // choose returns the choices that match a list of patterns.

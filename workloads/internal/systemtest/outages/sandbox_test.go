@@ -69,6 +69,7 @@ func newTable(t *testing.T, columns ...string) *table {
 	if inSandbox() {
 		return tb
 	}
+	requireSandbox(t)
 	t.Cleanup(func() {
 		fmt.Printf("\n| %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)))
 		for _, result := range tb.results {

@@ -1,6 +1,6 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
 	"cmp"
@@ -17,10 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )
 
-var (
-	busyTime = flag.Duration("busy", time.Minute, "how long to watch for false fencing")
-	burners  = flag.Int("burners", 2*runtime.NumCPU(), "processes that spin meanwhile")
-)
+var busyTime = flag.Duration("busy", time.Minute, "how long to watch for false fencing")
 
 // leaderEpochs changes whenever a node is fenced, since every node leads a partition.
 func leaderEpochs(t *testing.T, c *testcluster.Cluster, topic string) (epochs [nodes]int32) {
@@ -41,12 +38,16 @@ func leaderEpochs(t *testing.T, c *testcluster.Cluster, topic string) (epochs [n
 }
 
 func TestNoFalseFencingOnBusyMachine(t *testing.T) {
-	c := testcluster.New(t, pawl(t), nodes)
+	c := testcluster.New(t, *pawlBinary, nodes)
 	startUnfenced(t, c)
 	topic := traffic.Topic{Name: "events", Partitions: nodes, ValueBytes: 1000}
 	topic.Create(c)
 	before, term := leaderEpochs(t, c, topic.Name), describeQuorum(t, c).LeaderEpoch
-	for range *burners {
+	count := *burners
+	if count < 0 {
+		count = 2 * runtime.NumCPU()
+	}
+	for range count {
 		burner := exec.CommandContext(t.Context(), "sh", "-c", "while kill -0 $PPID; do :; done")
 		if err := burner.Start(); err != nil {
 			t.Fatal(err)

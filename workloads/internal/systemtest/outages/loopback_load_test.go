@@ -1,9 +1,8 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
@@ -22,15 +21,6 @@ import (
 
 // nodes is the size of each cluster. Topics have as many partitions, so every node leads one.
 const nodes = 3
-
-var binary = flag.String("pawl", "", "path of the pawl binary to test; by default it is built")
-
-func pawl(t *testing.T) string {
-	if *binary != "" {
-		return *binary
-	}
-	return testcluster.Build(t, ".")
-}
 
 // startUnfenced starts the cluster and waits until every node can lead.
 func startUnfenced(t *testing.T, c *testcluster.Cluster) {

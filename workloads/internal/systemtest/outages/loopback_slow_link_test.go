@@ -1,6 +1,6 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
 	"flag"
@@ -15,7 +15,7 @@ var roundTrip = flag.Duration("rtt", 600*time.Millisecond, "round-trip time betw
 
 // The round trip is longer than the lease from the moment the cluster forms.
 func TestSlowLinks(t *testing.T) {
-	c := testcluster.New(t, pawl(t), nodes)
+	c := testcluster.New(t, *pawlBinary, nodes)
 	c.DelayPeers().SetRoundTrip(*roundTrip)
 	start := time.Now()
 	startUnfenced(t, c)

@@ -1,6 +1,6 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
 	"cmp"
@@ -48,7 +48,7 @@ func writeAndRead(t *testing.T, c *testcluster.Cluster, n *testcluster.Node, top
 }
 
 func TestReadsWithoutControllerQuorum(t *testing.T) {
-	c := testcluster.New(t, pawl(t), 5)
+	c := testcluster.New(t, *pawlBinary, 5)
 	startUnfenced(t, c)
 	topics := []kadm.TopicDetail{createOn(t, c, "one-replica", 1), createOn(t, c, "two-replicas", 1, 2)}
 	logged := len(c.Nodes[0].Log())
@@ -69,7 +69,7 @@ func TestReadsWithoutControllerQuorum(t *testing.T) {
 // The follower stays in the ISR, and the waiting produces exceed the request memory.
 func TestStalledFollowerBlocksOnlyItsPartitions(t *testing.T) {
 	const connections, each, valueBytes = 40, 5, 200_000
-	c := testcluster.New(t, pawl(t), nodes, "pawl.memory.max=16777216", "socket.request.max.bytes=1048576",
+	c := testcluster.New(t, *pawlBinary, nodes, "pawl.memory.max=16777216", "socket.request.max.bytes=1048576",
 		"broker.session.timeout.ms=3600000", "pawl.session.min.timeout.ms=3600000", "replica.lag.time.max.ms=3600000")
 	startUnfenced(t, c)
 	leader, follower := c.Nodes[0], c.Nodes[2]

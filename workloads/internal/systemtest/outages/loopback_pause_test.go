@@ -1,6 +1,6 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
 	"context"
@@ -25,11 +25,11 @@ var rounds = flag.Int("rounds", 5, "pauses of each kind of node")
 
 // Each round has a new cluster, because a node that was silent recently is given more time.
 func TestPausedNode(t *testing.T) {
-	binary, gaps := pawl(t), map[string][]time.Duration{}
+	gaps := map[string][]time.Duration{}
 	for range *rounds {
 		for offset, role := range []string{"active controller", "other node"} {
 			t.Run(role, func(t *testing.T) {
-				c := testcluster.New(t, binary, nodes)
+				c := testcluster.New(t, *pawlBinary, nodes)
 				startUnfenced(t, c)
 				c.CreateTopic("probe", nodes)
 				load := startLoad(t, c)

@@ -1,6 +1,6 @@
-//go:build availability
+//go:build outages
 
-package availability
+package outages
 
 import (
 	"bytes"
@@ -23,7 +23,7 @@ func segments(n *testcluster.Node, topic kadm.TopicDetail) []string {
 }
 
 func TestScrubRepairsUnreadData(t *testing.T) {
-	c := testcluster.New(t, pawl(t), nodes, "pawl.scrub.interval.ms=500")
+	c := testcluster.New(t, *pawlBinary, nodes, "pawl.scrub.interval.ms=500")
 	startUnfenced(t, c)
 	n := c.Nodes[0]
 	sole, replicated := createOn(t, c, "sole", 1), createOn(t, c, "replicated", 1, 2, 3)
