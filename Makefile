@@ -63,6 +63,10 @@ endef
 # check-module DIR,FLAGS: runs go vet and staticcheck on a nested module.
 check-module = $(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd $(1) && $(GO) vet $(2) ./... && GOGC=300 $$staticcheck $(2) ./...))
 
+# suite DEFAULT: the flags in the variable TARGET.SUITE, for a target that has several suites.
+SUITE =
+suite = $(if $(SUITE),$(or $($@.$(SUITE)),$(error make $@ has no SUITE=$(SUITE); see make help-all)),$($@.$(1)))
+
 # each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
 define each-release
 for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .ci/with-release $$release '$(1)' || \
@@ -73,7 +77,6 @@ endef
 MAIN_TARGETS = run build install demo test-changed test check test-long release-check sim maelstrom bench dist clean help-all
 
 ##@ Build and run
-.PHONY: help help-all build bin/pawl bin/pawlsim bin/pawlsim-invariants run install dist playground clean release-tags
 
 help: ## list the main targets
 	@for target in $(MAIN_TARGETS); do printf '  make %-13s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" $(MAKEFILE_LIST))"; done
@@ -111,4 +114,7 @@ release-tags: ## create each missing git tag of RELEASE_TAGS; none is moved or p
 		[ "$$(git rev-parse --quiet --verify "refs/tags/$$tag^{commit}")" = $$commit ] || git tag $$tag $$commit; echo "$$tag $$commit"; done
 
 # tools.mk is last, because its prerequisites use variables of the others.
-include $(patsubst %,.ci/make/%.mk,checks simulation system packaging bench tools)
+include $(patsubst %,.ci/make/%.mk,checks simulation system packaging bench aliases tools)
+
+# Every target whose name has no slash is a command.
+.PHONY: bin/pawl bin/pawlsim bin/pawlsim-invariants $(shell sed -nE 's/^([a-z][a-z0-9 -]*):( .*)?$$/\1/p' $(MAKEFILE_LIST))

@@ -1,5 +1,4 @@
 ##@ Benchmarks
-.PHONY: bench neighbours bench-cloud bench-plot bench-txn bench-link bench-quorum bench-tls bench-s3 microbench scale-sim scale-connections scale-tenfold scale
 
 COUNT    ?= 6
 BENCH     ?=
@@ -7,8 +6,12 @@ BENCH_TXN ?= --warmup 3s --duration 3s
 SIZES      ?= 50x10000,50x100000
 MEMORY_MIB ?= 12000
 
-bench: bin/bench $(if $(KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; BENCH holds flags
-	bin/bench --out bin/bench.jsonl $(if $(KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(BENCH)
+bench.quorum = --pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 4s --rate 1000 \
+	--rows 'steady-r3,stall-r3,kill-*,bulk-r3'
+bench.tls = --rows 'raw-1m,fetch-1m,tls-*' --modes synced
+BENCH_KAFKA = $(KAFKA)$(filter tls,$(SUITE))
+bench: bin/bench $(if $(BENCH_KAFKA),bin/kafka) $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl beside the null broker, Apache Kafka (KAFKA=1; needs a JDK and Maven) and a commit (BASELINE=); Linux only; SUITE=tls or quorum; BENCH holds flags
+	bin/bench --out bin/bench.jsonl $(if $(BENCH_KAFKA),--kafka 'bin/kafka/*') $(if $(BASELINE),--baseline bin/pawl-$(BASELINE)) $(call suite) $(BENCH)
 
 neighbours: build $(if $(KAFKA),bin/kafka) ## a bystander's waits beside much state and bursts of work (KAFKA=1 compares one node of each); Linux only; NEIGHBOURS holds flags
 	$(GO) -C workloads/internal build -o ../../bin/neighbours ./bench/neighbours
@@ -24,7 +27,6 @@ bench-plot: ## draw the last make bench KAFKA=1 into bin/latency.svg and bin/thr
 	$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
 	$(GO) -C workloads/internal/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
 
-.PHONY: results bench-publish compare-cpu
 results: ## measure the tables of the results page again, then bench-publish; needs root and an idle machine (TABLES="outages neighbours")
 	.ci/record $(or $(TABLES:%=docs/reference/results/*-%.txt),$$(grep -l '^From `make ' docs/reference/results/*.txt))
 	@$(MAKE) --no-print-directory bench-publish
@@ -47,25 +49,13 @@ bin/pawl-$(BASELINE):
 	.ci/with-release $(BASELINE) 'CGO_ENABLED=0 $(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/$@ ./cmd/pawl'
 endif
 
-bench-txn: ## transactions of pawl beside Apache Kafka (needs a JDK and Maven; BENCH_TXN holds flags for pawl bench txn)
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags interop -run TestTransactionSpeed ./systemtest/interop -bench-txn "$(BENCH_TXN)")
-
-bench-link: ## a cluster link beside MirrorMaker 2, its lag, and the promotion of 1,000 partitions (needs a JDK, Maven and 4 times MB=1500 on disk)
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags interop -run TestLinkSpeed ./systemtest/interop -bench-link $(or $(MB),1500))
-
-bench-quorum: ## make bench with pawl.commit=quorum as pawl and isr as the baseline: a stalling follower, killed nodes and throughput (KAFKA=1; BENCH holds flags)
-	@$(MAKE) --no-print-directory bench BENCH="--pawl-set pawl.commit=quorum --baseline bin/pawl --disk=false --modes defaults --rounds 3 --duration 4s --rate 1000 \
-		--rows 'steady-r3,stall-r3,kill-*,bulk-r3' $(BENCH)"
-
-bench-tls: ## the TLS rows of make bench, with their plaintext counterparts, beside Apache Kafka
-	@$(MAKE) --no-print-directory bench KAFKA=1 BENCH="--rows 'raw-1m,fetch-1m,tls-*' --modes synced $(BENCH)"
+bench-interop.txn = -run TestTransactionSpeed ./systemtest/interop -bench-txn "$(BENCH_TXN)"
+bench-interop.link = -run TestLinkSpeed ./systemtest/interop -bench-link $(or $(MB),1500)
+bench-interop: ## transactions beside Apache Kafka (SUITE=txn; BENCH_TXN holds flags for pawl bench txn), or a cluster link beside MirrorMaker 2 (SUITE=link; 4 times MB=1500 on disk); needs a JDK and Maven
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags interop $(call suite,txn))
 
 bench-s3: $(WEED) ## uploads, remote reads, produce p99 and replica moves of a tiered topic on SeaweedFS; needs 2.2 times the partition's size on disk and 1.7 times in /dev/shm (S3="-partition-mib 1024")
 	@$(call again,env S3_NICE=19 S3_TMPDIR=$(or $(S3_TMPDIR),$(wildcard /dev/shm)) .ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 2h -tags s3 -run ^TestSpeed$$ ./systemtest/tiering $(S3))
-
-.PHONY: scale-objects
-scale-objects: ## start, failover, memory and idle CPU with 3,000 and 30,000 objects of a tiered partition; Linux
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -run ManyObjects ./systemtest/tiering $(SCALE))
 
 microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 	@mkdir -p bin
@@ -74,11 +64,9 @@ microbench: ## Go benchmarks, written to bin/bench.txt for benchstat (COUNT=6)
 scale-sim: build ## cost of each phase of a large simulated cluster beside a tenth of it; needs 13 GB of memory (SIZES=50x10000,50x100000 MEMORY_MIB=12000)
 	@$(call again,bin/pawlsim scale --sizes $(SIZES) --memory-mib $(MEMORY_MIB))
 
-scale-connections: build ## CPU and memory of a real broker with 1,000 and 10,000 connections; Linux, ulimit -n 20000
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags scale ./systemtest/connections -pawl $(CURDIR)/bin/pawl)
-
-scale-tenfold: ## start, failover, memory and idle CPU of three real nodes with 1,000 and 10,000 partitions, and as many groups; Linux (SCALE="-size 1000")
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -run TestTenfold ./systemtest/scale $(SCALE))
-
-scale: ## three nodes grown to six and back under load: moves against the minimum, and produce p99
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale -skip TestTenfold ./systemtest/scale $(SCALE))
+scale.nodes = -skip TestTenfold ./systemtest/scale
+scale.tenfold = -run TestTenfold ./systemtest/scale
+scale.objects = -run ManyObjects ./systemtest/tiering
+scale.connections = ./systemtest/connections -pawl $(CURDIR)/bin/pawl
+scale: $(if $(filter connections,$(SUITE)),build) ## three real nodes grown to six and back; on Linux also SUITE=tenfold for partitions and groups (SCALE="-size 1000"), objects, or connections (ulimit -n 20000)
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 1h -tags scale $(call suite,nodes) $(SCALE))

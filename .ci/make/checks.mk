@@ -1,5 +1,4 @@
 ##@ Checks before a commit, and in CI
-.PHONY: test test-long release-check test-harm test-lab test-short test-smoke test-slow test-unit test-processes test-sim test-seeds test-incidents tighten-incidents test-mutants check vet vet-platforms staticcheck check-plot check-packaging test-examples console-check apidiff api-additions
 
 CI_SEEDS ?= 1-500
 CI_NODES ?= 0
@@ -15,7 +14,7 @@ SEQUENCES ?= 1-50
 CI_REQUESTS ?= 3000
 
 # Build tags of the tests that `go test ./...` leaves out.
-TAGS = availability,azure,containers,interop,kerberos,monitoring,outages,s3,scale,soak,upgrade
+TAGS = azure,containers,interop,kerberos,monitoring,outages,s3,scale,soak,upgrade
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
@@ -35,8 +34,8 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
-		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring test-outages test-containers-short \
-		--background staticcheck check-plot check-packaging "apidiff RELEASE=$(LATEST_RELEASE)" \
+		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring "outages SUITE=sample" test-containers-short \
+		--background staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)" \
 		test-sim test-seeds test-incidents test-sequences test-harm
 
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
@@ -47,7 +46,6 @@ release-check: build ## the long, rarely failing steps that CI leaves out; run b
 		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo
 	@$(STEPS) compare-cpu
 
-.PHONY: test-changed coverage govulncheck
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
 	@GO="$(GO)" .ci/test-changed '$(BASE)'
 
@@ -87,7 +85,6 @@ test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with t
 
 DRAW_SEEDS = first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1))
 
-.PHONY: test-fresh-seeds
 test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
 	@$(DRAW_SEEDS); \
 	echo "fresh seeds of the simulator: $$seeds"; \
@@ -96,7 +93,6 @@ test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and pri
 test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
 	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
 
-.PHONY: test-sequences test-fresh-sequences
 test-sequences: bin/pawlsim ## clients must resume after generated sequences of faults (SEQUENCES=1-50)
 	@$(call again,bin/pawlsim incidents --sequences $(SEQUENCES))
 
@@ -133,11 +129,11 @@ vet-platforms: ## go vet for macOS, and of pawl, pawltest and pawlsim for Window
 staticcheck: ## Staticcheck, which takes minutes the first time
 	@$(call again,GOGC=300 $(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
 
-check-plot: ## vet and staticcheck for the benchmark plot, which is a module of its own
-	@$(call check-module,workloads/internal/bench/plot)
-
-check-packaging: ## the same for the module of the packaging tests
-	@$(call check-module,workloads/internal/systemtest/packaging,-tags "helm qemu")
+check-module.plot = $(call check-module,workloads/internal/bench/plot)
+check-module.packaging = $(call check-module,workloads/internal/systemtest/packaging,-tags "helm qemu")
+MODULES = plot packaging
+check-modules: ## vet and staticcheck for the modules outside the workspace (MODULES="plot packaging")
+	@$(foreach module,$(MODULES),$(or $(check-module.$(module)),$(error no module is named $(module)));)
 
 # Without the workspace, Go would compile pawl again. test-packaging builds an application without one.
 test-examples: ## vet and run the examples of pawltest, which are a module of their own, from a copy outside the checkout
@@ -159,7 +155,6 @@ api-additions: ## list the Go names that were exported since the latest release,
 	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
 
 ##@ Longer Go tests
-.PHONY: race race-hosts fuzz rapid
 
 race: ## all tests with the race detector and the expensive assertions
 	@$(call again,CGO_ENABLED=1 $(GO) -C workloads/internal test -race work)

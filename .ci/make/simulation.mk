@@ -1,5 +1,4 @@
 ##@ Simulation
-.PHONY: check-change check-decisions demo sim operator exhaust determinism compare zoo mutate maelstrom
 
 SEEDS    ?= 1-20000
 BUG      ?= R-majority

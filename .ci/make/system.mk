@@ -1,11 +1,8 @@
 ##@ Tests with real processes
-.PHONY: interop test-chaos avro-oracle test-s3 test-s3-short test-azure conformance kill9 upgrade fixtures monitoring availability soak soak-clients test-packaging test-image test-deb test-helm test-kubernetes manifest test-arm64
 
 KILLS    ?= 50
 COMMIT   ?= isr quorum switch
 DAMAGES  ?= -1
-SOAK     ?=
-AVAIL    ?=
 REQUESTS   ?= 100000
 
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
@@ -18,7 +15,6 @@ test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --cont
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
 	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
-.PHONY: test-serializers
 test-serializers: ## round trips of generated schemas between Confluent's serializers and pawl (needs Python and npm; SEED=1)
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
 
@@ -37,7 +33,6 @@ test-azure: $(AZURITE) ## the store tests, a tiered topic and a backup on Azurit
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer, and on three nodes (needs a JDK and Maven; CONFIGS=secured,default,three-nodes, REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
-.PHONY: kafka-tests kafka-tests-sample
 KAFKA_TESTS = workloads/internal/systemtest/kafkatests
 SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
@@ -50,7 +45,6 @@ kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the t
 	@$(MAKE) --no-print-directory kafka-tests TESTS="$$(grep -v '^#' $(KAFKA_TESTS)/sample.txt | xargs)"
 	@$(call again,$(SYSTEM_TEST) -count=1 -tags interop ./systemtest/kafkatests)
 
-.PHONY: test-kerberos
 test-kerberos: bin/kerberos bin/kafka ## clients, peers, commands and a link from Kafka against a private MIT KDC (needs Debian, kcat, a JDK and Maven)
 	@$(call again,$(SYSTEM_TEST) -count=1 -timeout 30m -tags kerberos ./systemtest/kerberos)
 
@@ -75,23 +69,17 @@ LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/inte
 availability: build ## the outage tests that need no root: slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run "$(LOOPBACK_TESTS)" -pawl $(CURDIR)/bin/pawl $(AVAIL))
 
-.PHONY: outages bench-distance test-outages compare-clients
-outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
+outages.distance = -run 'Distance|SharedLink' -parallel 1
+# The sample checks recovery, but no times.
+outages.sample = -run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 -faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume
+outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (SUITE=distance or sample, KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
 	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$(($(if $(BASELINE),2,6) * $$(nproc))) \
-		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka) $(OUTAGES)
-
-bench-distance: ## replication with 2, 20 and 70 ms between nodes and over a narrow link, on the hosts of make outages (KAFKA=1, BASELINE=commit)
-	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Distance|SharedLink' -parallel 1 $(OUTAGES)"
+		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka) $(call suite) $(OUTAGES)
 
 compare-clients: ## fail if real clients fare worse than with the latest release, in the outages or on a shared link (BASELINE=commit)
 	@$(MAKE) --no-print-directory outages BASELINE=$(or $(BASELINE),$(LATEST_RELEASE)) OUTAGES="-run 'SharedLink|AcksOne|OtherClients|Outage' -load 9s $(OUTAGES)"
 
-test-outages: ## a sample of make outages and its power cuts, which checks recovery but no times
-	@$(MAKE) --no-print-directory outages OUTAGES="-run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 \
-		-faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume"
-
-soak: ## three nodes on small disks under load, topic churn and kill -9; Linux only (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s")
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestSoak ./systemtest/soak $(SOAK))
-
-soak-clients: ## three nodes beside rude and memory-hungry clients, with their peak memory; Linux only (SOAK="-duration 10m")
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run TestRudeClients ./systemtest/soak $(SOAK))
+soak.churn = TestSoak
+soak.clients = TestRudeClients
+soak: ## three nodes on small disks under load, topic churn and kill -9 (SOAK="-partitions 1000 -budget-mib 128 -rounds 20 -round 15s"), or beside rude and memory-hungry clients (SUITE=clients SOAK="-duration 10m"); Linux only
+	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags soak -run $(call suite,churn) ./systemtest/soak $(SOAK))

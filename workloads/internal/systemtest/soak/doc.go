@@ -11,7 +11,7 @@
 // Disk use, descriptors, memory and the CPU time of a restart must stay flat from
 // the early rounds to the late ones. The measurements need Linux's /proc.
 //
-// `make soak-clients` runs three nodes with the default limits beside the clients of
+// `make soak SUITE=clients` runs three nodes with the default limits beside the clients of
 // package rudehttp, and others that send and read large records and schemas. No node
 // may exit, lose a record or exceed the memory in docs/operations/sizing.md.
 package soak
