@@ -38,13 +38,13 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		--background staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)" \
 		test-sim test-seeds test-incidents test-sequences test-harm
 
-release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release
-	@$(STEPS) kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
+release-check: export STEPS_VARIABLES = $(filter-out RESUME=%,$(MAKEOVERRIDES))
+release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release (RESUME=1)
+	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
 		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
-		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" \
-		$(if $(wildcard $(WEED))$(shell command -v micromamba),test-s3-short) compare-clients \
-		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo
-	@$(STEPS) compare-cpu
+		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" test-s3-short compare-clients \
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo \
+		--last availability compare-cpu
 
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
 	@GO="$(GO)" .ci/test-changed '$(BASE)'

@@ -36,9 +36,10 @@ conformance: ## compare responses with Apache Kafka's, with and without an autho
 KAFKA_TESTS = workloads/internal/systemtest/kafkatests
 SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
+# The release check keeps the results in STEPS_DIR, so that it never resumes from those of another commit.
 kafka-tests: $(if $(PAWL)$(KAFKA)$(RECOUNT),,bin/pawl) bin/kafka-tests/classes ## Apache Kafka's own integration tests against pawl; needs Linux, a JDK and Maven (TESTS=classes, RESUME=1, RECOUNT=1, RECORD=1, KAFKA=1, PAWL=binary)
 	@java $(SHORT_JVM) -cp bin/kafka-tests/classes -Dsource=$(KAFKA_TESTS) -Dbuild=bin/kafka-tests \
-		-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),bin/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
+		-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),$(or $(STEPS_DIR),bin)/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
 		-Dworkers=$(WORKERS) -Dhang=$(HANG) -Dresume=$(RESUME) -Drecount=$(RECOUNT) -Drecord=$(RECORD) runner.Main $(TESTS)
 
 kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the tests of its runner
