@@ -35,6 +35,7 @@ const (
 	voterLost   variant = "voter-lost"   // all nodes crash, and a voter that has replicas never returns
 	acksOne     variant = "acks-1"       // no client waits for replication, so no leader has a reason to hand over
 	fromBrokers variant = "from-brokers" // the controller loses its links to the brokers that do not vote
+	onReturn    variant = "on-return"    // the last fails, and the first is killed for good as the last returns
 
 	// lasting is the length of a fault that never ends.
 	lasting time.Duration = 0
@@ -50,7 +51,7 @@ var (
 	lengths = []time.Duration{
 		lasting, 100 * time.Millisecond, 800 * time.Millisecond, 2 * time.Second, 8 * time.Second, 12 * time.Second, 42 * time.Second, 50 * time.Second,
 	}
-	variants = []variant{together, inTurn, oneLost, afterLoss, voterLost, acksOne, fromBrokers}
+	variants = []variant{together, inTurn, oneLost, afterLoss, voterLost, acksOne, fromBrokers, onReturn}
 )
 
 // Name returns the stable name, such as three-isr/kill/all/2s/one-lost.
@@ -77,6 +78,8 @@ func (in Incident) valid() bool {
 	case in.variant == fromBrokers:
 		cutsController := in.fault == scenariofile.Cut && in.length == lasting && slices.Equal(in.victims.nodes, []int{0})
 		return cutsController && len(in.layout.nonVoters()) > 1
+	case in.variant == onReturn:
+		return in.fault == scenariofile.Isolate && in.victims.scope == twoNodes && in.length == slices.Max(lengths)
 	case in.fault.OnLinks():
 		hasLinks := len(in.layout.scenario.Nodes) > 1 && in.victims.scope != oneZone
 		return hasLinks && (in.variant == together || in.variant == acksOne)
@@ -187,6 +190,9 @@ func (in Incident) events() (events []scenariofile.Event) {
 	case voterLost:
 		add(0, lasting, s.Voters-1)
 		add(0, in.length, slices.Delete(slices.Clone(nodes), s.Voters-1, s.Voters)...)
+	case onReturn:
+		add(0, in.length, nodes[last])
+		events = append(events, scenariofile.Event{At: firstFault + in.length, Action: scenariofile.Kill, Nodes: nodes[:1]})
 	case afterLoss:
 		add(0, lasting, nodes[last])
 		add(1, in.length, nodes[:last]...)
