@@ -96,6 +96,22 @@ func TestSuite(t *testing.T) {
 		}
 	})
 
+	t.Run("a steady row has retention and reports its costs over time", func(t *testing.T) {
+		o := tiny(t, pawl, "--preset=steady", "--rows=production", "--slow-rounds=1", "--rate=1500")
+		o.rows[0].partitions = 1
+		drive := o.rows[0].drive
+		o.rows[0].drive = func(ctx context.Context, t *topic) (results.Sample, error) {
+			sample, err := drive(ctx, t)
+			if err != nil {
+				return nil, err
+			}
+			return sample, t.awaitRetention(ctx)
+		}
+		if report := mustRun(t, o).Markdown(); !strings.Contains(report, "| production | pawl synced | memory of all nodes") {
+			t.Errorf("the report lacks the costs over time:\n%s", report)
+		}
+	})
+
 	t.Run("a disturbed round is repeated and then dropped", func(t *testing.T) {
 		o := tiny(t, pawl, "--rows=single", "--modes=unsynced", "--rounds=2", "--disk=false")
 		o.readMachineUsage = stealing(results.MaxAttempts + 1)

@@ -51,6 +51,24 @@ var presets = map[string]map[string]string{
 		"duration":        "8s",
 		"jvm-warmup":      "10m",
 	},
+	"steady": {
+		"rows":          "production,production-light",
+		"steady":        "true",
+		"slow-rounds":   "3",
+		"rate-duration": "10m",
+		"jvm-warmup":    "10m",
+		"timeout":       "20m",
+	},
+	"throughput": {
+		"rows":        "single*,bulk*,keyed-16k*,raw-small,java-prod*",
+		"modes":       "defaults,synced",
+		"rounds":      "6",
+		"slow-rounds": "6",
+		"duration":    "2s",
+		"jvm-warmup":  "90s",
+		"data-mib":    "256",
+		"disk":        "false",
+	},
 	"cloud": {
 		"rows":               "rate-*,sustained,flushed-256,flushed-1",
 		"duration":           "2s",
@@ -90,7 +108,7 @@ type options struct {
 	rateDuration, settle                         time.Duration
 	dataMiB, retentionMiB                        int64
 	rate, saturation                             int
-	measureDisk                                  bool
+	measureDisk, steady                          bool
 
 	// Set by resolve.
 	rows             []row
@@ -109,7 +127,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
 	f.StringVar(&o.preset, "preset", "short",
-		"short; headline; one-node or production: the rows of the manual; cloud: those of make bench-cloud; or full: all modes, with longer rounds")
+		"short; headline; one-node; throughput, production or steady: the rows of the manual; cloud: those of make bench-cloud; or full: all modes, with longer rounds")
 	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")
@@ -133,6 +151,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.Int64Var(&o.retentionMiB, "retention-mib", 0,
 		"retention size of a sustained row, over all replicas (default the kernel's limit on dirty pages)")
 	f.IntVar(&o.rate, "rate", 5000, "records per second of live traffic beside background work; the latency rows offer a multiple")
+	f.BoolVar(&o.steady, "steady", false, "run the production rows while segments roll and expire, and report the costs in each third of a round")
 	f.BoolVar(&o.measureDisk, "disk", true, "measure the disk's limit in the same turns")
 }
 
@@ -141,7 +160,7 @@ func (o *options) resolve(f *pflag.FlagSet) error {
 	o.readMachineUsage = readMachineUsage
 	preset, ok := presets[o.preset]
 	if !ok {
-		return fmt.Errorf("--preset %s: want short, headline, one-node, production, cloud or full", o.preset)
+		return fmt.Errorf("--preset %s: want short, headline, one-node, throughput, production, steady, cloud or full", o.preset)
 	}
 	for name, value := range preset {
 		if !f.Changed(name) {

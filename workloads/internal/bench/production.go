@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -29,7 +30,10 @@ const (
 	javaLinger, javaBatchBytes, javaFetchWait = 5 * time.Millisecond, 16 << 10, 500 * time.Millisecond
 	javaPollRecords                           = 500
 
+	productionRatePercent = 200 // of --rate
+
 	scrapeInterval = 10 * time.Second
+	maxWarmUpRound = time.Minute
 
 	applicationUser, password = "application", "bench-password"
 )
@@ -95,14 +99,38 @@ func (t *topic) measureProduction(ctx context.Context, rate, burst int) (results
 		return nil, err
 	}
 	t.ackedRecords += first.Records
-	return t.meterLatency(ctx, func() ([]time.Duration, load.Result, error) {
+	if t.options.steady {
+		if err := t.reachSteadyState(ctx, a); err != nil {
+			return nil, fmt.Errorf("wait for retention: %w", err)
+		}
+		// The disk traffic of this round must not include the write-back of that load.
+		if err := t.deployment.suite.awaitIdle(ctx); err != nil {
+			return nil, err
+		}
+	}
+	duration := t.options.rateDuration
+	if t.measureOptions.isWarmUp {
+		duration = min(duration, maxWarmUpRound)
+	}
+	var thirds results.Sample
+	sample, err := t.meterLatency(ctx, func() ([]time.Duration, load.Result, error) {
+		var observers sync.WaitGroup
+		var scrapeErr, thirdsErr error
 		scrapeCtx, stopScraping := context.WithCancel(ctx)
-		scraped := make(chan error)
-		go func() { scraped <- t.deployment.scrape(scrapeCtx) }()
-		latencies, result, err := a.run(ctx, rate, burst, t.options.rateDuration)
+		observers.Go(func() { scrapeErr = t.deployment.scrape(scrapeCtx) })
+		if t.options.steady && !t.measureOptions.isWarmUp {
+			observers.Go(func() { thirds, thirdsErr = t.meterThirds(ctx, rate) })
+		}
+		latencies, result, err := a.run(ctx, rate, burst, duration)
 		stopScraping()
-		return latencies, result, errors.Join(err, <-scraped)
+		observers.Wait()
+		return latencies, result, errors.Join(err, scrapeErr, thirdsErr)
 	})
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(sample, thirds)
+	return sample, nil
 }
 
 func (a *application) connect(t *topic) error {

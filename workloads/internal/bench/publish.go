@@ -38,9 +38,15 @@ func publishedPages(docsDir string, files ...string) (map[string]string, error) 
 func recordedTables(docsDir string) (text string, err error) {
 	files, err := filepath.Glob(filepath.Join(docsDir, "reference/results/*.txt"))
 	for _, file := range files {
-		section, readErr := os.ReadFile(file)
-		text += "\n" + string(section)
-		err = errors.Join(err, readErr)
+		content, err := os.ReadFile(file)
+		section := string(content)
+		if err == nil && strings.HasSuffix(file, "-outages.txt") {
+			section, err = results.SummarizeOutages(section)
+		}
+		if err != nil {
+			return "", err
+		}
+		text += "\n" + section
 	}
 	return text, err
 }

@@ -112,6 +112,10 @@ func (s *suite) runRow(ctx context.Context, r row) error {
 		r.Description += fmt.Sprintf(": %d records/s for %v", s.percentOfSaturation(r.saturationPercent), s.rateDuration)
 	} else if r.ratePercent > 0 {
 		r.Description += fmt.Sprintf(": %d records/s for %v", s.rate*r.ratePercent/100, s.rateDuration)
+		r.RoundSeconds = s.rateDuration.Seconds()
+		if s.steady {
+			r.Description += ", while segments roll and expire"
+		}
 	}
 	if err := s.resultEncoder.Encode(results.Entry{Row: &r.Row}); err != nil {
 		return err

@@ -51,6 +51,7 @@ func (s *Set) Markdown() string {
 		s.relativeTable("Bytes read from disk per fetched byte", func(r Row, c Contender) string {
 			return s.Figure(r.Name, c, ReadPerByte).String()
 		}),
+		s.growthTable(Systems...),
 		s.failureTable(),
 		s.rowTable(),
 	}
@@ -135,6 +136,37 @@ func (s *Set) relativeTable(title string, value func(Row, Contender) string) *ta
 		}
 	}
 	return t
+}
+
+// growthTable shows whether a cost grows, within a round or from one to the next. All rounds share their processes.
+func (s *Set) growthTable(systems ...System) *table {
+	t := &table{title: "Costs over time", header: []string{"row", "system", "figure", "each third of each round", "last / first"}}
+	for _, row := range s.Rows {
+		for _, mode := range row.modes() {
+			for _, system := range systems {
+				for _, m := range []Metric{CPUSecondsPerGB, PeakMiB, WrittenPerByte} {
+					t.addGrowth(s.series[seriesKey{row.Name, mode.Contender(system)}], m)
+				}
+			}
+		}
+	}
+	return t
+}
+
+// addGrowth adds a line to a growthTable, if the cells have the thirds of m.
+func (t *table) addGrowth(cells []Cell, m Metric) {
+	var rounds []string
+	var first, last Figure
+	for _, cell := range cells {
+		third := func(i int) Figure { return Figure{Median: cell.Sample[m.InThird(i)], Rounds: 1} }
+		if _, ok := cell.Sample[m.InThird(0)]; ok && !cell.Disturbed {
+			first, last = cmp.Or(first, third(0)), third(2)
+			rounds = append(rounds, fmt.Sprintf("%v, %v, %v", third(0), third(1), last))
+		}
+	}
+	if rounds != nil {
+		t.add(cells[0].Row, cells[0].Contender.String(), metricLabels[m], strings.Join(rounds, "; "), ratio(last, first))
+	}
 }
 
 func (s *Set) failureTable() *table {

@@ -13,7 +13,15 @@ const (
 	LightProductionRow = "production-light"
 )
 
-// Publishable removes the modes of each row in which pawl and Kafka share fewer than MinCleanRounds. It returns their
+// roundsNeeded returns how many clean rounds a row needs to be published.
+func (s *Set) roundsNeeded(row string) int {
+	if slices.ContainsFunc(s.Rows, func(r Row) bool { return r.Name == row && r.RoundSeconds >= longRound.Seconds() }) {
+		return minLongRounds
+	}
+	return MinCleanRounds
+}
+
+// Publishable removes the modes of each row in which pawl and Kafka share too few clean rounds. It returns their
 // names, and an error if nothing is left, or if the files are from different builds or machines.
 func (s *Set) Publishable() (withheld []string, err error) {
 	for _, run := range s.Runs {
@@ -24,7 +32,7 @@ func (s *Set) Publishable() (withheld []string, err error) {
 	for i, row := range s.Rows {
 		s.Rows[i].Modes = nil
 		for _, mode := range row.modes() {
-			if rounds := s.Ratio(row.Name, mode, Kafka, CPUSecondsPerGB).Rounds; rounds < MinCleanRounds {
+			if rounds := s.Ratio(row.Name, mode, Kafka, CPUSecondsPerGB).Rounds; rounds < s.roundsNeeded(row.Name) {
 				withheld = append(withheld, fmt.Sprintf("%s, %s (%d)", row.Name, mode, rounds))
 			} else {
 				s.Rows[i].Modes = append(s.Rows[i].Modes, mode)
@@ -32,7 +40,7 @@ func (s *Set) Publishable() (withheld []string, err error) {
 		}
 	}
 	if len(s.Runs) == 0 || !slices.ContainsFunc(s.Rows, func(r Row) bool { return len(r.Modes) > 0 }) {
-		return nil, fmt.Errorf("no comparison with Kafka has %d clean rounds: %s", MinCleanRounds, strings.Join(withheld, "; "))
+		return nil, fmt.Errorf("no comparison with Kafka has enough clean rounds: %s", strings.Join(withheld, "; "))
 	}
 	return withheld, nil
 }
@@ -49,7 +57,7 @@ func (s *Set) Page() (string, error) {
 	b.WriteString("[Performance](performance.md) has the method.\n\n" +
 		"In the mode `defaults`, pawl syncs each write and Kafka does not. Figures are medians, and ratios have 95% confidence intervals.\n\n")
 	if len(withheld) > 0 {
-		fmt.Fprintf(&b, "These have fewer than %d clean rounds, and therefore no figures: %s.\n\n", MinCleanRounds, strings.Join(withheld, "; "))
+		fmt.Fprintf(&b, "These have too few clean rounds, and therefore no figures: %s.\n\n", strings.Join(withheld, "; "))
 	}
 	compare := func(title string, isThroughput bool, metrics func(Row) []Metric) {
 		t := s.comparisonTable(title, isThroughput, metrics)
@@ -62,6 +70,7 @@ func (s *Set) Page() (string, error) {
 		}
 		return []Metric{CPUSecondsPerGB, MachineCPUSecondsPerGB, PeakMiB, WrittenPerByte, NetworkPerByte, P50, P99}
 	})
+	b.WriteString(s.growthTable(Pawl).String())
 	compare("Throughput", true, func(r Row) []Metric { return []Metric{r.Throughput} })
 	b.WriteString("![Pawl's throughput divided by Kafka's, in each row and mode](../images/throughput.svg)\n\n")
 	return strings.TrimSpace(b.String()+s.rowTable().String()) + "\n", nil
@@ -78,8 +87,8 @@ func (s *Set) Sizing() (string, error) {
 		const nodes = 3
 		figure := func(m Metric) Figure { return s.Figure(name, Defaults.Contender(Pawl), m) }
 		cpu, rate := figure(MachineCPUSecondsPerGB), figure(MBPerSecond).Median
-		if cpu.Rounds < MinCleanRounds {
-			return "", fmt.Errorf("the row %s has %d clean rounds, and needs %d", name, cpu.Rounds, MinCleanRounds)
+		if cpu.Rounds < s.roundsNeeded(name) {
+			return "", fmt.Errorf("the row %s has %d clean rounds, and needs %d", name, cpu.Rounds, s.roundsNeeded(name))
 		}
 		points = append(points, point{rate, cpu.Median * rate / 1000 / nodes, figure(PeakMiB).Median / nodes})
 	}

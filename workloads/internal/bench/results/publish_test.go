@@ -58,3 +58,29 @@ func TestCheckCPU(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLongRoundsMayBeFew(t *testing.T) {
+	for seconds, want := range map[float64]bool{599: false, 600: true} {
+		s := newSet().addRounds(LightProductionRow, 5, 1, 0).addRounds(ProductionRow, 20, 1, 2)
+		s.Rows[1].RoundSeconds = seconds
+		if _, err := s.Sizing(); (err == nil) != want {
+			t.Errorf("sizing from three rounds of %v s: %v", seconds, err)
+		}
+		if withheld, _ := s.Publishable(); (withheld == nil) != want {
+			t.Errorf("with three rounds of %v s, %v is withheld", seconds, withheld)
+		}
+	}
+}
+
+func TestSummarizeOutages(t *testing.T) {
+	const start = "Text\n\n| fault | system | a producer / admin | b producer / admin | notes |\n|---|\n| f | isr | 9.0 / 2.0 | 10.0 / 1.0 |  |\n"
+	got, err := SummarizeOutages(start + "| f | kafka | 3.0 / >70 | 1.0 / 8.0 | hung |\n")
+	if want := "| f | 10.0 | 3.0 | 10.0 (b producer) | >70 (a admin) |\n"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %v:\n%s\nwant the row %s", err, got, want)
+	}
+	for _, bad := range []string{"", "| f | FAILED |", "| g | kafka | 1 / 1 | 1 / 1 |  |", "| f | kafka | 1 | 1 / 1 |  |"} {
+		if _, err := SummarizeOutages(start + bad); err == nil {
+			t.Errorf("the row %q was accepted", bad)
+		}
+	}
+}

@@ -102,6 +102,8 @@ const (
 	MaxAttempts = 3
 	// MinCleanRounds is how many undisturbed rounds a published figure needs.
 	MinCleanRounds = 5
+	// minLongRounds suffice instead if each lasts at least longRound.
+	minLongRounds, longRound = 3, 10 * time.Minute
 )
 
 // Percentiles are the points of the latency distribution that a sample holds.
@@ -109,6 +111,9 @@ var Percentiles = []float64{10, 25, 50, 75, 90, 95, 98, 99, 99.5, 99.8, 99.9}
 
 // Percentile returns the metric of an end-to-end latency percentile.
 func Percentile(p float64) Metric { return Metric(fmt.Sprintf("p%g_ms", p)) }
+
+// InThird returns the metric for a third of a round, counted from 0.
+func (m Metric) InThird(third int) Metric { return Metric(fmt.Sprintf("%s_third_%d", m, third)) }
 
 // Sample holds the figures of one measurement.
 type Sample map[Metric]float64
@@ -138,6 +143,8 @@ type Row struct {
 	Throughput Metric `json:"throughput,omitempty"`
 	// Reference names a row with the same load on one partition.
 	Reference string `json:"reference,omitempty"`
+	// RoundSeconds is the length of a round of a production row.
+	RoundSeconds float64 `json:"round_seconds,omitempty"`
 }
 
 // Cell is one round of one contender in one row. It has a sample or an error.
