@@ -29,7 +29,7 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 		o.candidates.Put(node, metadata.BrokerEpoch(req.BrokerEpoch), logs)
 	}
 	image := o.log.ProposedImage()
-	elections := candidate.ReadyElections(&o.candidates.Reports, image, node, o.recoveryWait, o.votersWait)
+	elections := candidate.ReadyElections(&o.candidates.Reports, image, node, o.recoveryWait, quorumView{o.log.Quorum()})
 	for _, e := range elections {
 		logElection(image, e, out)
 	}
@@ -39,8 +39,13 @@ func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now cloc
 	o.candidates.Retry(now, func() { o.electLeaderless(now, out) })
 }
 
-func (o *Office) votersWait(candidate, absent metadata.NodeID, grace time.Duration) time.Duration {
-	return o.log.Quorum().WaitedBeside(quorum.NodeID(candidate), quorum.NodeID(absent), grace)
+// quorumView implements candidate.Quorum.
+type quorumView struct{ q *quorum.Quorum }
+
+func (v quorumView) InContact(node metadata.NodeID) bool { return v.q.InContact(quorum.NodeID(node)) }
+
+func (v quorumView) WaitedBeside(candidate, absent metadata.NodeID, grace time.Duration) time.Duration {
+	return v.q.WaitedBeside(quorum.NodeID(candidate), quorum.NodeID(absent), grace)
 }
 
 func (o *Office) electLeaderless(now clock.Instant, out *Out) {

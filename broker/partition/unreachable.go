@@ -33,7 +33,7 @@ func (t *Table) AbandonHandover() {
 type reachability struct {
 	*local.Catalog
 	unreachable bool
-	warned      bool                    // the log says why the broker does not hand over in the current fault
+	warned      string                  // the last logged reason not to hand over in the current fault
 	stalls      map[storage.LogID]stall // the partitions for which it has handed over, until they commit
 	// retryFrom is when an ISR without this broker begins to show that the others can replicate, so that a handover may be
 	// repeated. Such an ISR must be newer than the last handover, or have outlasted the first by MaxLag.
@@ -71,11 +71,11 @@ func (r *reachability) review(now clock.Instant, out *Out) {
 	r.unreachable = false
 	switch {
 	case len(stalled) == 0:
-		r.warned = false
+		r.warned = ""
 	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
-		r.warn("nothing has committed since its last handover", out)
-	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.wouldLoseOldRecords(p, now) }):
+		r.warn("nothing has committed since it last tried a handover", out)
+	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.wouldLoseOldRecords(p, repeats, now) }):
 		r.warn("a handover would discard acknowledged records that are older than replica.lag.time.max.ms", out)
 	default:
 		r.unreachable = true
@@ -123,8 +123,9 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
 }
 
-// wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag.
-func (r *reachability) wouldLoseOldRecords(p *local.Partition, now clock.Instant) bool {
+// wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag. The
+// first handover is a failover, for which a topic may allow an unclean election. A repeated one can come at any later time.
+func (r *reachability) wouldLoseOldRecords(p *local.Partition, repeats bool, now clock.Instant) bool {
 	var eligible, active []replica.FollowerStatus
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {
 		if b := r.Broker(f.Node); b != nil && b.Active {
@@ -135,7 +136,7 @@ func (r *reachability) wouldLoseOldRecords(p *local.Partition, now clock.Instant
 		}
 	})
 	successors := eligible
-	if len(eligible) == 0 && p.Topic.Config.UncleanLeaderAllowed {
+	if repeats && len(eligible) == 0 && p.Topic.Config.UncleanLeaderAllowed {
 		successors = active
 	}
 	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
@@ -146,8 +147,8 @@ func (r *reachability) wouldLoseOldRecords(p *local.Partition, now clock.Instant
 }
 
 func (r *reachability) warn(reason string, out *Out) {
-	if !r.warned {
-		r.warned = true
+	if r.warned != reason {
+		r.warned = reason
 		out.Lines = append(out.Lines, Line{
 			Level: slog.LevelWarn, Text: "followers cannot fetch from this broker, which keeps its leaderships; repair the network",
 			Attrs: []slog.Attr{slog.String("reason", reason)},

@@ -54,3 +54,9 @@ func (q *Quorum) WaitedBeside(node, voter NodeID, grace time.Duration) time.Dura
 	// The first tick may have come at once.
 	return max(0, min(q.liveness.activityOf(present.id).presentFor, q.liveness.activityOf(absent.id).absentFor)-q.self.cfg.Tick)
 }
+
+// InContact reports whether a member was heard from within the last three election timeouts.
+func (q *Quorum) InContact(node NodeID) bool {
+	m, isMember := q.self.members.newestIncarnation(node)
+	return isMember && q.liveness.inContact(m.id)
+}

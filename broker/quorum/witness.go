@@ -79,6 +79,11 @@ func (q *Quorum) Stopping(now clock.Instant, out *Out) {
 	q.witness.renewOrRelease(out)
 }
 
+// AwaitsRelease reports whether a pledge still makes this node ignore a voter that has returned.
+func (q *Quorum) AwaitsRelease() bool {
+	return !q.witness.given.renewing && q.self.now < q.witness.given.until
+}
+
 // length never exceeds the recovery wait, after which a later process of the giver rejoins without asking the holder (P6).
 func (w *witness) length() time.Duration {
 	if w.stopping {

@@ -78,3 +78,39 @@ events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, 
 		}
 	}
 }
+
+// Node 3 votes, but cannot register until the session of the dead node 2 has expired.
+func TestOldCopyWaitsForAReplicaThatIsRegistering(t *testing.T) {
+	longtest.Skip(t)
+	file := writeScenario(t, `{zones: {a: [1, 4], b: [2, 5], c: [3]}, voters: [1, 2, 3], load: {duration: 85s, rate: 1, backoff: 250ms},
+topics: {t: {replicas: [[2, 3, 4], [1, 3, 5]], min.insync.replicas: 2}}, events: [
+{at: 3s, action: kill, nodes: [3], for: 7s}, {at: 5s, action: kill, nodes: [4], for: 15s}, {at: 7s, action: kill, nodes: [2], for: 3s},
+{at: 16s, action: power-off, nodes: [1, 3], for: 3s}, {at: 16s, action: power-off, nodes: [2]},
+{at: 17s, action: restore-disk, nodes: [4], from: 1s, for: 2s}]}`)
+	requireOutput(t, 0, "seed 1: ok", "run", "--scenario", file)
+}
+
+func TestIntactReplicaRejoinsAfterOneRecoveryWait(t *testing.T) {
+	longtest.Skip(t)
+	for name, text := range map[string]string{
+		"below the minimum": `topics: {t: {replicas: [[3, 4]], min.insync.replicas: 2}},
+events: [{at: 4s, action: power-off, nodes: [1, 2, 4, 5], for: 2s}, {at: 4s, action: power-off, nodes: [3], for: 65s}]}`,
+		"with a minimum of one": `topics: {t: {replicas: [[5, 4]], min.insync.replicas: 1}},
+events: [{at: 4s, action: power-off, nodes: [4], for: 2s}, {at: 4s, action: power-off, nodes: [5], for: 65s}]}`,
+	} {
+		file := writeScenario(t, `{zones: {a: [1, 4], b: [2, 5], c: [3]}, voters: [1, 2, 3], latency: [{rtt: 2ms}],
+load: {duration: 80s, rate: 1, burst: 6, backoff: 500ms}, `+text)
+		if steps := decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.OperatorSteps; len(steps) > 0 {
+			t.Errorf("%s, the replica needs an operator: %v", name, steps)
+		}
+	}
+}
+
+func TestControllerMayWaitForItsPledge(t *testing.T) {
+	longtest.Skip(t)
+	file := writeScenario(t, `{zones: {a: [1], b: [2], c: [3]}, voters: [1, 2, 3], latency: [{rtt: 2ms}],
+topics: {m2: {replicas: [[2, 3, 1]], min.insync.replicas: 2}, q: {replicas: [[2, 3, 1]], min.insync.replicas: 2, pawl.commit: quorum}},
+load: {duration: 85s, rate: 1, burst: 6, record-bytes: 1500, backoff: 500ms},
+events: [{at: 2s, action: isolate, nodes: [3], for: 55s}, {at: 56.9s, action: stop, nodes: [2]}]}`)
+	requireOutput(t, 0, "seed 1: ok\n", "run", "--scenario", file)
+}

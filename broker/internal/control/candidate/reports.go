@@ -15,9 +15,14 @@ type Reports struct {
 	byNode map[metadata.NodeID]*report
 }
 
-// VotersWait returns how long the voters have waited for a node that is still absent, while a candidate ran. The brokers
-// do not count that time. It is 0 until there has been a controller for the grace period. A nil VotersWait counts nothing.
-type VotersWait func(candidate, absent metadata.NodeID, grace time.Duration) time.Duration
+// Quorum is what the metadata quorum knows of the nodes. A nil Quorum knows nothing.
+type Quorum interface {
+	// WaitedBeside returns how long the voters have waited for a node that is still absent, while a candidate ran. The
+	// brokers do not count that time. It is 0 until there has been a controller for the grace period.
+	WaitedBeside(candidate, absent metadata.NodeID, grace time.Duration) time.Duration
+	// InContact reports whether a node's process runs, even if it has not registered as a broker.
+	InContact(metadata.NodeID) bool
+}
 
 // report is the latest list of logs from one broker.
 type report struct {
@@ -78,7 +83,7 @@ func (rs *Reports) ReadyElections(image metadata.Image, node metadata.NodeID, wa
 }
 
 // ReadyElections is Reports.ReadyElections that also counts the voters' wait.
-func ReadyElections(rs *Reports, image metadata.Image, node metadata.NodeID, wait time.Duration, voters VotersWait) (elections []Election) {
+func ReadyElections(rs *Reports, image metadata.Image, node metadata.NodeID, wait time.Duration, quorum Quorum) (elections []Election) {
 	r := rs.currentReport(image, node)
 	if r == nil || r.evaluated {
 		return nil
@@ -93,7 +98,7 @@ func ReadyElections(rs *Reports, image metadata.Image, node metadata.NodeID, wai
 		candidates := rs.reported(image, p, Nodes(p))
 		if includeComplete(p, candidates) {
 			elections = append(elections, rankCandidates(p, candidates))
-		} else if e, ok := rs.unverifiedElection(image, p, candidates, wait, voters); ok {
+		} else if e, ok := rs.unverifiedElection(image, p, candidates, wait, quorum); ok {
 			elections = append(elections, e)
 		}
 	}

@@ -7,13 +7,20 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
+// startWait is how long an election waits for the report of a running replica. After a crash of all nodes, a broker may
+// need a session timeout to register. A corrupt log is never reported.
+const startWait = 12 * time.Second
+
 // unverifiedElection ends the wait for another eligible replica. The candidates may be old copies, so the logs of the
 // ineligible replicas are compared too, and one that provably extends the best candidate's wins. If such a log is more
 // advanced without that proof, either may lack committed records, and the wait goes on.
-func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, voters VotersWait) (Election, bool) {
+func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, quorum Quorum) (Election, bool) {
 	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
-	grace := rs.grace(image, p, ineligible)
-	isWaiting := func(c Candidate) bool { return wait < 0 || voters.waited(p, candidates, c, wait, grace)-grace < wait }
+	grace := rs.grace(image, p, ineligible, quorum)
+	if len(rs.reported(image, p, p.Replicas)) < image.EffectiveMinISR(p) {
+		quorum = nil // an earlier election could commit nothing, and may make the absent replica diverge
+	}
+	isWaiting := func(c Candidate) bool { return wait < 0 || waited(quorum, p, candidates, c, wait, grace)-grace < wait }
 	if len(candidates) <= int(p.Quorum.MaxBehind) || slices.ContainsFunc(candidates, isWaiting) {
 		return Election{}, false
 	}
@@ -34,14 +41,14 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 }
 
 // waited returns how long a candidate has waited for all the eligible replicas that have not reported.
-func (voters VotersWait) waited(p *metadata.Partition, candidates []Candidate, c Candidate, wait, grace time.Duration) time.Duration {
-	if voters == nil || c.LeaderlessFor >= wait { // the broker may have counted its own wait as a voter
+func waited(quorum Quorum, p *metadata.Partition, candidates []Candidate, c Candidate, wait, grace time.Duration) time.Duration {
+	if quorum == nil || c.LeaderlessFor >= wait { // the broker may have counted its own wait as a voter
 		return c.LeaderlessFor
 	}
 	credit := wait
 	for _, node := range p.ELR {
 		if !slices.ContainsFunc(candidates, func(other Candidate) bool { return other.Node == node }) {
-			credit = min(credit, voters(c.Node, node, grace))
+			credit = min(credit, quorum.WaitedBeside(c.Node, node, grace))
 		}
 	}
 	return c.LeaderlessFor + credit
@@ -49,18 +56,17 @@ func (voters VotersWait) waited(p *metadata.Partition, candidates []Candidate, c
 
 // grace returns how much longer an election waits for some replicas' reports. Nodes that start together do not register at
 // the same moment.
-func (rs *Reports) grace(image metadata.Image, p *metadata.Partition, nodes []metadata.NodeID) time.Duration {
-	active := slices.DeleteFunc(slices.Clone(nodes), func(n metadata.NodeID) bool {
-		b, ok := image.Broker(n)
-		return !ok || !b.Active()
-	})
-	switch reported := len(rs.reported(image, p, nodes)); {
-	case reported < len(active):
-		return UncleanWait
-	case reported < len(nodes):
-		return returnWait
+func (rs *Reports) grace(image metadata.Image, p *metadata.Partition, nodes []metadata.NodeID, quorum Quorum) (grace time.Duration) {
+	for _, n := range nodes {
+		switch {
+		case rs.HasReported(image, p, n):
+		case quorum != nil && quorum.InContact(n):
+			return startWait
+		default:
+			grace = returnWait
+		}
 	}
-	return 0
+	return grace
 }
 
 // extends reports whether c has every committed record of another log: c has committed up to that log's end, or has its

@@ -114,7 +114,7 @@ func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *m
 	}
 	switch kind {
 	case health.NoLeader:
-		problem.Text = fmt.Sprintf("the partition is offline; its replicas are %s", formatNodes(p.Replicas))
+		problem.Text = fmt.Sprintf("the partition is offline; nodes with a replica: %s", formatNodes(p.Replicas))
 		if cause, next := explainNoLeader(d, t, p, firstFault); next != nil {
 			problem = advised(problem, next)
 			problem.Cause, problem.CausedBy = cmp.Or(cause, problem.Cause), ""

@@ -41,6 +41,9 @@ func Sequence(seed uint64) Incident {
 		g.now += g.gap()
 	}
 	g.addDiskFault()
+	if kernel.Percent(rng, 25) {
+		g.returnLate()
+	}
 	slices.SortStableFunc(g.Events, func(a, b scenariofile.Event) int { return cmp.Compare(a.At, b.At) })
 	return Incident{layout: l, generated: true}
 }
@@ -157,6 +160,15 @@ func (g *generator) addDiskFault() {
 		e.For = lasting
 	}
 	g.Events = append(g.Events, e)
+}
+
+// returnLate lets a node that was lost in a crash return after one recovery wait.
+func (g *generator) returnLate() {
+	for i, e := range g.Events {
+		if e.For == lasting && slices.Contains(crashes, e.Action) {
+			g.Events[i].For = g.seconds(55, 85)
+		}
+	}
 }
 
 // CanShrink reports whether the result is that of a sequence that has failed a check.

@@ -93,7 +93,8 @@ func (d *disturbances) sampleDisturbances() {
 	if controller != nil {
 		term = controller.Node.Quorum().Leader().Term
 	}
-	if controller != d.controller || term != d.term {
+	mayLackMajority := controller != nil && controller.Node.Quorum().AwaitsRelease()
+	if controller != d.controller || term != d.term || mayLackMajority {
 		d.controller, d.term, d.electedAt = controller, term, d.now()
 	}
 }
