@@ -90,9 +90,16 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 	if i := slices.IndexFunc(topics, metadata.IsInternal); i >= 0 {
 		return cli.Usage("--topic %s: an internal topic is always included, and cannot be selected", topics[i])
 	}
-	if len(topics) > 0 {
-		topics = slices.Concat(topics, scenariofile.InternalTopics())
+	var all []kmsg.MetadataResponseTopic
+	if len(topics) == 0 {
+		resp, err := kclient.Send[*kmsg.MetadataResponse](c, kclient.AnyNode, kmsg.NewPtrMetadataRequest())
+		if err != nil {
+			return err
+		}
+		all = slices.DeleteFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return metadata.IsInternal(kclient.NewTopic(t).Name) })
 	}
+	// Only a request by name shows that ACLs hide a topic.
+	topics = slices.Concat(topics, scenariofile.InternalTopics())
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
@@ -101,13 +108,16 @@ func (l *layout) fetchReplicas(c *kclient.Client, topics []string) error {
 		return err
 	}
 	partitions := 0
-	for _, entry := range resp.Topics {
+	for _, entry := range slices.Concat(all, resp.Topics) {
 		t := kclient.NewTopic(entry)
 		isUneven := slices.ContainsFunc(entry.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
 			return len(p.Replicas) != len(entry.Partitions[0].Replicas)
 		})
 		switch internal := metadata.IsInternal(t.Name); {
 		case internal && entry.ErrorCode == kerr.UnknownTopicOrPartition.Code: // no client has needed it yet
+			continue
+		case internal && entry.ErrorCode == kerr.TopicAuthorizationFailed.Code:
+			l.omit(t.Name, "ACLs hide it, and perhaps other topics; the export needs Describe and DescribeConfigs on all")
 			continue
 		case internal && t.Err != nil:
 			l.omit(t.Name, t.Err.Error())

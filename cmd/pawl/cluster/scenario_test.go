@@ -60,6 +60,20 @@ func TestScenarioHasTheInternalTopics(t *testing.T) {
 	}
 }
 
+func TestScenarioWarnsOfHiddenTopics(t *testing.T) {
+	p := fake(t)
+	p.fake.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		for _, topic := range req.(*kmsg.MetadataRequest).Topics {
+			resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{Topic: topic.Topic, ErrorCode: kerr.TopicAuthorizationFailed.Code})
+		}
+		return resp, nil, len(resp.Topics) > 0
+	})
+	if _, _, warnings := p.run("scenario"); !strings.Contains(warnings, "ACLs hide it") {
+		t.Errorf("got %q", warnings)
+	}
+}
+
 func TestScenarioKeepsUnlistedNodes(t *testing.T) {
 	l := layout{zones: map[string][]int32{}, replicas: map[string][][]int32{"null": {{2, 0}}}}
 	if err := l.placeNodes([]broker{{id: 0, rack: "eu: #1"}}, &quorum{voters: []quorumMember{{id: 3000}}}); err != nil {
