@@ -43,7 +43,7 @@ func runControlled(a *cli.App, cmd *cobra.Command, cfg localcluster.Config, asJS
 	if asJSON {
 		err = json.NewEncoder(a.Out).Encode(s)
 	} else {
-		_, err = fmt.Fprintf(a.Out, "ready: connect to %[1]s\nexport PAWL_BROKERS=%[1]s PAWL_REGISTRY=%s KAFKA_REST_URL=%s\nexport PAWL_CONTROL=%s PAWL_CONTROL_TOKEN=%s\n",
+		_, err = fmt.Fprintf(a.Out, "ready: connect to %[1]s\nexport PAWL_BROKERS=%[1]s PAWL_REGISTRY=%s KAFKA_REST_URL=%s PAWL_COMMAND_CONFIG=\nexport PAWL_CONTROL=%s PAWL_CONTROL_TOKEN=%s\n",
 			strings.Join(s.Brokers, ","), s.RegistryURL, s.ProxyURL, s.URL, s.Token)
 	}
 	if err == nil {

@@ -112,6 +112,9 @@ func TestVerdicts(t *testing.T) {
 		"commit passes a produce": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults held-produce -- pawl program async", 1, `violation: \d+ lost`, `held-produce: held`)
 		},
+		"outage is repeated without its crash": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 5s -- pawl program async", 1, `whose commits had passed`, `every process for 5s\n`)
+		},
 		"rebalance repeats a batch": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults rebalance --expect exactly-once -- pawl program correct", 1,
 				`violation: \d+ duplicated`, `at input/\S+, output/\S+, output/`, `Produce output/\d@`)

@@ -27,7 +27,7 @@ type stop struct {
 
 func (s *stop) explain() string {
 	return fmt.Sprintf("The program did not resume within %v of this fault:\n%8.3fs  %s: %s\n  %s\n"+
-		"Look for a thread that has ended or hangs while its process lives on. If the program is only slow, raise --recovery.\n",
+		"Look for a thread that has ended or hangs while its process lives on, even in its client library. If the program is only slow, raise --recovery.\n",
 		s.Waited.Truncate(time.Second), s.fault.Start.Seconds(), s.fault.Name, s.fault.Effect, strings.Join(s.Symptoms, "\n  "))
 }
 

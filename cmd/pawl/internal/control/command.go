@@ -105,7 +105,11 @@ func run(ctx context.Context, a *cli.App, action string, fields map[string]any, 
 			cli.Row(w, "ID", "HITS", "ACTIVE", "FAULT")
 			for _, f := range faults {
 				spec, _ := json.Marshal(f.spec)
-				fmt.Fprintf(w, "%d\t%d\t%t\t%s\n", f.ID, f.Hits, f.Active, spec)
+				active := fmt.Sprint(f.Active)
+				if kinds[f.Fault].onNode != nil {
+					active = "-" // it selects no requests, but may be in force
+				}
+				fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", f.ID, f.Hits, active, spec)
 			}
 		}
 	})

@@ -289,7 +289,7 @@ var invalidFaults = map[string]string{
 	`{"fault":"kill","node":1,"leader":"a/0"}`:                             "exactly one of",
 	`{"fault":"kill","node":2}`:                                            "unknown node 2",
 	`{"fault":"kill","node":0}`:                                            "at least 1",
-	`{"fault":"kill","node":"1"}`:                                          `"node has the type int`,
+	`{"fault":"kill","node":"1"}`:                                          `"node must have the type int`,
 	`{"fault":"kill","node":1,"duration":"1s"}`:                            "does not take",
 	`{"fault":"kill","leader":"a"}`:                                        "TOPIC/PARTITION",
 	`{"fault":"kill","leader":"a/1"}`:                                      "unknown partition",

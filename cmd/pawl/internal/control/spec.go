@@ -95,7 +95,7 @@ func parseFault(body []byte) (*fault, error) {
 	f := &fault{kind: k}
 	if err := json.Unmarshal(body, &f.spec); err != nil {
 		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-			err = fmt.Errorf("%s has the type %v, not %s", wrong.Field, wrong.Type, wrong.Value)
+			err = fmt.Errorf("%s must have the type %v, not %s", wrong.Field, wrong.Type, wrong.Value)
 		}
 		return nil, err
 	}

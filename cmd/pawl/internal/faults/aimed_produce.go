@@ -71,7 +71,7 @@ func rejectProduce(j *injection) (string, error) {
 
 // causeOutage lets the timeouts of all processes expire. It holds their Produce requests, or every request of an
 // application that does not produce, and then drops them. A process that has committed meanwhile may have records
-// only in its producer's buffer, so it crashes.
+// only in its producer's buffer, so it crashes, but only in the first outage.
 func causeOutage(j *injection) (string, error) {
 	affects, what := isProduce, "the Produce requests"
 	if !j.hasSent(isProduce) {
@@ -92,13 +92,14 @@ func causeOutage(j *injection) (string, error) {
 	var crashed []string
 	for _, i := range j.runningInstances() {
 		// A commit early in the outage may be for records that were written before it.
-		if client := i.current.client.Load(); j.hasCommittedSince(client, p.request.Time+time.Second) {
+		if client := i.current.client.Load(); !j.outageCrashed && j.hasCommittedSince(client, p.request.Time+time.Second) {
 			i.Crash()
 			defer i.start()
 			crashed = append(crashed, client.Name)
 		}
 	}
-	if len(crashed) > 0 {
+	j.outageCrashed = len(crashed) > 0
+	if j.outageCrashed {
 		effect += fmt.Sprintf(", and crashed %s, whose commits had passed", strings.Join(crashed, " and "))
 	}
 	end := j.Relay.Now()

@@ -193,6 +193,7 @@ type injection struct {
 	achieved map[string]bool // the faults that have met their situation
 
 	failedServices []localcluster.Service
+	outageCrashed  bool // the current step is an outage that has crashed an instance
 
 	missed    string // why the current attempt has achieved nothing
 	retriable bool
@@ -208,8 +209,12 @@ func (j *injection) runSteps(steps []step, selected []string) error {
 		if err := j.failUsedServices(selected); err != nil {
 			return err
 		}
-		j.step = next
-		if err := j.runStep(); err != nil {
+		j.step, j.outageCrashed = next, false
+		err := j.runStep()
+		if err == nil && j.outageCrashed && j.AfterFault != nil {
+			err = j.runStep() // the crash has hidden whether the program resumes by itself
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -60,7 +60,7 @@ func (j *injection) failUsedServices(selected []string) error {
 // failService exposes a program that skips a record, or stops, when an HTTP request fails.
 func failService(j *injection, service localcluster.Service) (string, error) {
 	const (
-		cacheTime = 2 * time.Second // without a request, after which the program is assumed to cache the responses
+		cacheTime = 8 * time.Second // without a request, after which the program is assumed to cache the responses
 		length    = 8 * time.Second // from the first request; it outlasts the default retries of Confluent's clients
 	)
 	j.Services.setDown(service)
