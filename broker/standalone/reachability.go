@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -19,6 +20,12 @@ const addressCheckTimeout = 3 * time.Second
 // each that fails. Success from this host proves little, but the check finds most mistakes: a name that does
 // not resolve, a wrong port, or a loopback address in a cluster of several hosts.
 func checkReachability(ctx context.Context, log *slog.Logger, advertised map[string]string, controllers []wire.Peer) {
+	if isPod := strings.Contains(advertised["peers"], ".svc"); isPod {
+		select {
+		case <-time.After(time.Minute): // until then, DNS may have the address of the previous pod
+		case <-ctx.Done():
+		}
+	}
 	limited, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()
 	for _, listener := range []string{"clients", "peers"} {
