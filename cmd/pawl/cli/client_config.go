@@ -26,7 +26,7 @@ import (
 // clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of
 // librdkafka. Other keys are ignored in a file, which applications may share, and rejected in -X.
 var clientPropertyKeys = strings.Fields(`bootstrap.servers client.id security.protocol
-	sasl.mechanism sasl.jaas.config sasl.username sasl.password
+	sasl.mechanism sasl.jaas.config sasl.username sasl.password sasl.password.location
 	sasl.oauthbearer.token sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.scope sasl.oauthbearer.header.urlencode
 	sasl.oauthbearer.client.id sasl.oauthbearer.client.secret sasl.oauthbearer.extensions
 	sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret
@@ -76,7 +76,25 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 		}
 		config[key] = value
 	}
-	return config, nil
+	return config, config.readPassword()
+}
+
+// readPassword replaces sasl.password.location by its file's content. Any other password takes precedence.
+func (c clientConfig) readPassword() error {
+	path := c["sasl.password.location"]
+	delete(c, "sasl.password.location")
+	switch {
+	case path == "" || c["sasl.password"] != "":
+	case c["sasl.jaas.config"] != "":
+		delete(c, "sasl.username")
+	default:
+		password, err := os.ReadFile(path)
+		if err != nil {
+			return Usage("sasl.password.location: %v", errors.Unwrap(err))
+		}
+		c["sasl.password"] = string(password)
+	}
+	return nil
 }
 
 // PackClientConfig reads a properties file, if one is named, for a client that runs in a broker. It returns the file's
