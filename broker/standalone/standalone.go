@@ -30,6 +30,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/tcp"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -139,11 +140,10 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if cfg.needsDiscovery() {
 		return nil, errors.New("the cluster id of the bootstrap servers is unknown: call Config.Discover first")
 	}
-	users, err := scram.ParseUsers(cfg.Node.Broker.Text("pawl.bootstrap.scram.users"), rand.Reader)
+	err := cfg.addBootstrapUsers()
 	if err != nil {
-		return nil, fmt.Errorf("%w: pawl.bootstrap.scram.users: %w", metadata.ErrInvalidConfig, err)
+		return nil, err
 	}
-	cfg.Node.BootstrapUsers = append(users, cfg.Node.BootstrapUsers...)
 	b := &Broker{machine: cfg.Machine, listeners: new([]tcp.Listener), stopped: make(chan struct{})}
 	if b.dirs, err = cfg.openDirs(b.syncs.observe); err != nil {
 		return nil, err
@@ -159,37 +159,54 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	return b, nil
 }
 
-// start opens the listeners, starts the node on its event loop, and leaves the rest to the goroutine of run.
-// The steps fill in cfg.Node, so the node is created last.
-func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
+func (c *Config) addBootstrapUsers() error {
+	users, err := scram.ParseUsers(c.Node.Broker.Text("pawl.bootstrap.scram.users"), rand.Reader)
+	if err != nil {
+		return fmt.Errorf("%w: pawl.bootstrap.scram.users: %w", metadata.ErrInvalidConfig, err)
+	}
+	c.Node.BootstrapUsers = append(users, c.Node.BootstrapUsers...)
+	return nil
+}
+
+// configure validates cfg, loads its security files and opens the listeners. It returns the object store, or nil.
+func (b *Broker) configure(cfg *Config, log *slog.Logger) (func(context.Context) objstore.Store, error) {
 	cfg.Node.Quorum.JoinOnly = len(cfg.Cluster.BootstrapServers) > 0 // never bootstrap a new quorum
 	if err := errors.Join(cfg.Node.Validate(), cfg.Storage.Validate()); err != nil {
-		return err
+		return nil, err
 	}
 	objects, err := openObjectStore(cfg.Node.Broker, log)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	b.node = newObservedNode(cfg.Node.ID)
-	b.startCheck = &startCheck{cfg: cfg}
+	b.startCheck = &startCheck{cfg: *cfg}
 	if b.security, err = cfg.loadSecurity(&scramStore{b.node, b.metadataDir.DirectoryID}, b.listenerSettings, log); err != nil {
-		return err
+		return nil, err
 	}
 	cfg.TCP.TokenKey = cfg.Node.Broker.Text(delegation.KeyConfig)
 	if b.server, err = tcp.New(cfg.TCP, log); err != nil {
-		return err
+		return nil, err
 	}
-	if err := b.listen(&cfg, log); err != nil {
-		return err
+	if err := b.listen(cfg, log); err != nil {
+		return nil, err
 	}
 	if !cfg.Cluster.isSingleNode(cfg.Node.ID) {
-		if err := b.startPeers(&cfg, log); err != nil {
-			return err
+		if err := b.startPeers(cfg, log); err != nil {
+			return nil, err
 		}
 	} else if len(cfg.Cluster.Controllers) == 1 {
 		log.Info("the only voter keeps its peer port closed; set --peer-listen to let other nodes join")
 	}
+	return objects, nil
+}
 
+// start opens the listeners, starts the node on its event loop, and leaves the rest to the goroutine of run.
+// The steps fill in cfg.Node, so the node is created last.
+func (b *Broker) start(cfg Config, log *slog.Logger) (err error) {
+	objects, err := b.configure(&cfg, log)
+	if err != nil {
+		return err
+	}
 	b.logStarting(&cfg, log)
 	b.dirs.logRepairs(log)
 	if b.monitor, err = newMonitorHost(&cfg.Node, b.dirs.all[0].uncached, log); err != nil {

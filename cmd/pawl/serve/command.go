@@ -22,6 +22,7 @@ import (
 func Command(a *cli.App) *cobra.Command {
 	var flags config.Flags
 	var format string
+	var checkOnly bool
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
@@ -33,6 +34,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 		Example: `  pawl serve
   pawl serve --data-dir /var/lib/pawl --listen 0.0.0.0:9092 --advertise broker1.example.com:9092
   pawl serve --config server.properties --set num.partitions=8
+  pawl serve --config server.properties --check
   pawl serve --node-id 2 --listen 10.0.0.2:9092 --controllers 1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093`,
 		Args: cli.Positional(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,9 +60,17 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 				return cli.Usage("%v", err)
 			}
 			opts.cgroupLimitBytes = flags.MemoryLimitBytes
-			log.Info("starting", slog.String("version", cli.BuildVersion().String()))
+			if !checkOnly {
+				log.Info("starting", slog.String("version", cli.BuildVersion().String()))
+			}
 			for _, w := range cfg.Warnings {
 				log.Warn(w)
+			}
+			switch {
+			case checkOnly:
+				return check(opts, out.stdout, log)
+			case isHeld(opts):
+				return hold(ctx, opts, log)
 			}
 			err = run(ctx, opts, out.stdout, log)
 			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) {
@@ -71,6 +81,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 	}
 	flags.Register(cmd.Flags())
 	cmd.Flags().StringVar(&format, "log", "text", "log format: text or json")
+	cmd.Flags().BoolVar(&checkOnly, "check", false, "only check the settings and their security files, and exit with 2 if they are invalid; safe beside a running node")
 	return cmd
 }
 
