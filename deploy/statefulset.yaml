@@ -42,7 +42,7 @@ kind: StatefulSet
 metadata:
   name: pawl
   annotations:
-    pawl/rollout: "a4519fe4172ae53bdb02c62d5323a9fbe41b9744e96c79ffaadd3338cd3f1d01"
+    pawl/rollout: "c288f4e1b2823d23d33f5d0e73908b2490c906e78ae259f56caad35fd6f264f4"
 spec:
   serviceName: pawl-nodes
   replicas: 3
@@ -98,6 +98,9 @@ spec:
             - name: PAWL_BROKER_RACK
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            - name: HELD_PAWL_NODES
+              valueFrom:
+                configMapKeyRef: {name: pawl-release, key: hold, optional: true}
             - name: PAWL_ADVERTISED_LISTENERS
               value: "PLAINTEXT://$(POD).$(DOMAIN):9092"
             - name: PAWL_CONTROLLER_QUORUM_VOTERS
@@ -119,10 +122,17 @@ spec:
           readinessProbe:
             # A pod that is out of sync holds up updates and evictions. Images of 0.4.0 and earlier ignore the query.
             httpGet: {path: "/ready?in-sync", port: 9644}
-            periodSeconds: 5
-            # A restarted node must pass for 30 s before the next one is updated or evicted.
-            # With Parallel, Kubernetes before 1.34 ignores minReadySeconds.
-            successThreshold: 7
+            periodSeconds: 1
+            successThreshold: 1
+            failureThreshold: 15
+          # A restarted node must be in sync for 30 s before the next one is updated or evicted, unless the Service
+          # has no other pod. Evictions would ignore minReadySeconds.
+          startupProbe:
+            exec:
+              command: [pawl, chart, settle, '{"name": "pawl", "settleSeconds": 30}', --version]
+            periodSeconds: 1
+            timeoutSeconds: 3600
+            failureThreshold: 1000
           livenessProbe:
             httpGet: {path: /live, port: 9644}
             timeoutSeconds: 5

@@ -9,8 +9,26 @@ nameOverride: ""
 replicas: 3
 # The first 1, 3 or 5 nodes form the metadata quorum.
 voters: 3
-# Ids of drained nodes, which an upgrade may remove by lowering replicas.
+# Ids of drained nodes, which an upgrade may remove by lowering replicas. Not needed with hooks.scale.
 drained: []
+# Ids of nodes whose pods, from their next start, run without opening their data, as pawl recover needs.
+hold: []
+
+# Jobs that run before and after an upgrade or a rollback.
+hooks:
+  # Tries the new pod template, and checks that the change is safe. With false, the chart has no Jobs at all.
+  enabled: true
+  # Drains and unregisters the nodes that replicas removes, and gives new nodes their share of the partitions.
+  scale: false
+  # Grows the volumes when a size under storage is raised. Each upgrade then needs the right to create a Role.
+  growVolumes: false
+  # How long the check may take, with scheduling and the pull of the image.
+  timeoutSeconds: 180
+  # Unless it is empty, this replaces the Jobs' resources, which are small requests and the nodes' limits.
+  resources: {}
+  # These override the labels and annotations of the Jobs' pods.
+  podLabels: {}
+  podAnnotations: {}
 
 # Broker settings, such as `num.partitions: 6`. With three or more voters,
 # default.replication.factor defaults to 3 and min.insync.replicas to 2.
@@ -18,6 +36,9 @@ config:
   pawl.trash.retention.ms: 86400000
 # Further environment variables in Kubernetes' format, for settings and credentials that are in Secrets.
 env: []
+# Further volumes and their mounts in Kubernetes' format, for files such as a keytab.
+extraVolumes: []
+extraVolumeMounts: []
 
 # Each is required or preferred.
 spread:
@@ -26,7 +47,7 @@ spread:
   # Voters evenly over at least three zones.
   zones: preferred
 
-# Kubernetes rejects changes to these after the installation.
+# After the installation, only the sizes can change, and only upwards.
 storage:
   size: 10Gi
   # Empty selects the default StorageClass.
@@ -51,7 +72,8 @@ tls:
   caSecret: ""
 
 sasl:
-  # Secret whose key password is the initial password of the super user admin. Enables SCRAM-SHA-512 and ACLs.
+  # Secret whose key password is the initial password of the super user admin, and the one that commands in the pods use.
+  # Enables SCRAM-SHA-512 and ACLs.
   secret: ""
 
 # The schema registry on port 8081 of the Service, and the HTTP proxy on port 8082.
@@ -86,7 +108,7 @@ monitoring:
 readinessDelaySeconds: 30
 # RollingUpdate or OnDelete. Empty omits the field.
 updateStrategy: RollingUpdate
-# The number of the one Helm revision that may update the pods while another pod is not ready.
+# The number of the one Helm revision that may update the pods although the chart finds the restarts unsafe.
 forceRevision: 0
 
 # Unless it is empty, this replaces the pods' securityContext, which has fsGroup 65532. On OpenShift set runAsNonRoot: true.

@@ -3,7 +3,9 @@
 metadata:
   labels:
     {{- merge (include "pawl.selector" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 4 }}
-  {{- with .Values.podAnnotations }}
+  {{- $client := dict }}
+  {{- if .Values.tls.secret }}{{ $client = dict "pawl/client-properties" (include "pawl.clientProperties" .) }}{{ end }}
+  {{- with merge $client (.Values.podAnnotations | default dict) }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
@@ -82,6 +84,13 @@ spec:
           valueFrom:
             secretKeyRef: {name: {{ quote . }}, key: password}
         {{- end }}
+        - name: HELD_PAWL_NODES
+          valueFrom:
+            configMapKeyRef: {name: {{ include "pawl.name" . }}-release, key: hold, optional: true}
+        {{- if and .Values.tls.secret (not (contains `"name":"PAWL_COMMAND_CONFIG"` (toJson .Values.env))) }}
+        - name: PAWL_COMMAND_CONFIG
+          value: /etc/pawl/client/client.properties
+        {{- end }}
         {{- include "pawl.env" . | trim | nindent 8 }}
       ports:
         - {name: kafka, containerPort: 9092}
@@ -96,10 +105,23 @@ spec:
       readinessProbe:
         # A pod that is out of sync holds up updates and evictions. Images of 0.4.0 and earlier ignore the query.
         httpGet: {path: "/ready?in-sync", port: 9644{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+      {{- if regexMatch `:v?0\.[3-8]\.0(@|$)` .Values.image }}
+        # This release's image lacks the command of the startup probe.
         periodSeconds: 5
-        # A restarted node must pass for {{ .Values.readinessDelaySeconds }} s before the next one is updated or evicted.
-        # With Parallel, Kubernetes before 1.34 ignores minReadySeconds.
         successThreshold: {{ div .Values.readinessDelaySeconds 5 | add1 }}
+      {{- else }}
+        periodSeconds: 1
+        successThreshold: 1
+        failureThreshold: 15
+      # A restarted node must be in sync for {{ .Values.readinessDelaySeconds }} s before the next one is updated or evicted, unless the Service
+      # has no other pod. Evictions would ignore minReadySeconds.
+      startupProbe:
+        exec:
+          command: [pawl, chart, settle, '{"name": "{{ include "pawl.name" . }}", "settleSeconds": {{ int .Values.readinessDelaySeconds }}}', --version]
+        periodSeconds: 1
+        timeoutSeconds: 3600
+        failureThreshold: 1000
+      {{- end }}
       livenessProbe:
         httpGet: {path: /live, port: 9644{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
         timeoutSeconds: 5
@@ -117,9 +139,30 @@ spec:
         {{- if .Values.tls.caSecret }}
         - {name: ca, mountPath: /etc/pawl/ca, readOnly: true}
         {{- end }}
-  {{- with .Values.tls.secret }}
+        {{- if .Values.tls.secret }}
         - {name: tls, mountPath: /etc/pawl/tls, readOnly: true}
+        - {name: client, mountPath: /etc/pawl/client, readOnly: true}
+        {{- end }}
+        {{- if .Values.sasl.secret }}
+        - {name: admin, mountPath: /etc/pawl/admin, readOnly: true}
+        {{- end }}
+        {{- range .Values.extraVolumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- if or .Values.tls.secret .Values.extraVolumes }}
   volumes:
+  {{- end }}
+  {{- range .Values.extraVolumes }}
+    - {{ toJson . }}
+  {{- end }}
+  {{- with .Values.sasl.secret }}
+    - name: admin
+      secret: {secretName: {{ quote . }}, items: [{key: password, path: password}]}
+  {{- end }}
+  {{- with .Values.tls.secret }}
+    - name: client
+      downwardAPI:
+        items: [{path: client.properties, fieldRef: {fieldPath: "metadata.annotations['pawl/client-properties']"}}]
     - name: tls
       secret:
         secretName: {{ quote . }}

@@ -113,3 +113,32 @@ super.users: User:admin
 {{ toYaml (list .) }}
 {{- end }}
 {{- end }}
+
+{{/* Bootstrap brokers that also respond while no pod is ready. */}}
+{{- define "pawl.brokers" -}}
+{{ range until (int .Values.voters) }}{{ if . }},{{ end }}{{ include "pawl.name" $ }}-{{ . }}.$(DOMAIN):9092{{ end }}
+{{- end }}
+
+{{/* The client properties of pawl's commands in a pod with TLS. */}}
+{{- define "pawl.clientProperties" -}}
+{{- $name := include "pawl.name" . }}
+{{- $settings := include "pawl.fixedSettings" . | fromYaml -}}
+bootstrap.servers={{ include "pawl.brokers" . | replace "$(DOMAIN)" (printf "%s-nodes.%s.svc" $name .Release.Namespace) }}
+security.protocol={{ include "pawl.protocol" . }}
+ssl.truststore.location={{ get $settings "ssl.truststore.location" }}
+{{- if (.Values.registry).enabled }}
+schema.registry.url=https://{{ $name }}.{{ .Release.Namespace }}.svc:8081
+{{- if .Values.sasl.secret }}
+basic.auth.credentials.source=SASL_INHERIT
+{{- end }}
+{{- end }}
+{{- if .Values.sasl.secret }}
+sasl.mechanism=SCRAM-SHA-512
+sasl.username=admin
+sasl.password.location=/etc/pawl/admin/password
+{{- else }}
+{{- range $key, $path := pick $settings "ssl.certificate.location" "ssl.key.location" "ssl.keystore.location" }}
+{{ $key }}={{ $path }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -23,6 +23,17 @@
     {{- fail (printf "drained lists node %v, which replicas (%d) keeps" . $replicas) }}
   {{- end }}
 {{- end }}
+{{- range .Values.hold }}
+  {{- if ge (int .) $replicas }}
+    {{- fail (printf "hold lists node %v, but replicas is %d" . $replicas) }}
+  {{- end }}
+{{- end }}
+{{- range $kind, $limit := (.Values.resources).limits }}
+  {{- $request := get ($.Values.resources.requests | default dict) $kind }}
+  {{- if and $limit $request (gt (include "pawl.number" $request | float64) (include "pawl.number" $limit | float64)) }}
+    {{- fail (printf "resources: the request of %s exceeds its limit" $kind) }}
+  {{- end }}
+{{- end }}
 
 {{- if eq .Values.spread.zones "required" }}
   {{- if lt (int .Values.voters) 3 }}
@@ -95,9 +106,11 @@
 {{- end }}
 {{- end }}
 
-{{/* Rejects changes that a rolling update cannot make safely. Under helm template, lookup finds nothing. */}}
+{{/* Rejects changes that a rolling update cannot make safely. These checks also hold without hooks and with old images.
+Under helm template, lookup finds nothing. */}}
 {{- define "pawl.validateUpgrade" -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "pawl.name" .) }}
+  {{- $hooks := include "pawl.hooks" $ | fromJson }}
   {{- $env := dict }}
   {{- range (first .spec.template.spec.containers).env }}{{ $_ := set $env .name .value }}{{ end }}
 
@@ -112,36 +125,74 @@
   {{- end }}
 
   {{- range untilStep (int $.Values.replicas) (int .spec.replicas) 1 }}
-    {{- if not (has (toString .) (toStrings $.Values.drained)) }}
-      {{- fail (printf "replicas (%v) removes node %d; run pawl cluster drain %d, then list the node in drained" $.Values.replicas . .) }}
+    {{- if not (or $hooks.scale (has (toString .) (toStrings $.Values.drained))) }}
+      {{- fail (printf "replicas (%v) removes node %d; set hooks.scale=true, or run pawl cluster drain %d, then list the node in drained" $.Values.replicas . .) }}
     {{- end }}
   {{- end }}
+
+  {{- include "pawl.validateClaims" (dict "set" . "claims" (include "pawl.claims" $ | fromYaml) "grows" $hooks.growVolumes) }}
 
   {{- $rolls := eq (default .spec.updateStrategy.type $.Values.updateStrategy) "RollingUpdate" }}
   {{- $changes := ne (dig "annotations" "pawl/rollout" "" .metadata) (include "pawl.rollout" $) }}
   {{- if and $rolls $changes (ne (int $.Values.forceRevision) $.Release.Revision) }}
-    {{- include "pawl.validateRollout" (dict "set" . "pods" (min .spec.replicas $.Values.replicas) "revision" $.Release.Revision) }}
+    {{- include "pawl.validateRollout" (dict "set" . "pods" (min .spec.replicas $.Values.replicas) "voters" $.Values.voters "revision" $.Release.Revision) }}
+    {{- $from := get $env "PAWL_ADVERTISED_LISTENERS" | regexFind "EXTERNAL.*" | regexFind "[^:]+$" }}
+    {{- $to := get (include "pawl.fixedSettings" $ | fromYaml) "advertised.listeners" | regexFind "EXTERNAL.*" | regexFind "[^:]+$" }}
+    {{- if and $from $to (ne $from $to) }}
+      {{- fail (printf "the external port changes, which stalls external clients until all pods have restarted; stop those clients first, and accept that with --set forceRevision=%d" $.Release.Revision) }}
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- end }}
 
 {{/*
 Rejects a rollout that would stop a ready pod while another is not ready. Kubernetes replaces the pods from the highest index
-down, and waits only for those that it has replaced. So the highest ones may be unready, as after a failed update.
+down, and waits only for those that it has replaced. So the highest ones may be unready. Any change is accepted while an update
+is stuck at the highest pod, or most voters are not running, because it may be the correction.
 */}}
 {{- define "pawl.validateRollout" -}}
 {{- $unready := "" }}
+{{- $rejection := "" }}
+{{- $ready := false }}
+{{- $votersDown := 0 }}
 {{- range until (int .pods) }}
   {{- $name := printf "%s-%d" $.set.metadata.name . }}
   {{- $pod := lookup "v1" "Pod" $.set.metadata.namespace $name }}
-  {{- $ready := false }}
+  {{- $ready = false }}
   {{- range dig "status" "conditions" list $pod }}
     {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $ready = true }}{{ end }}
   {{- end }}
+  {{- $runs := false }}
+  {{- range dig "status" "containerStatuses" list $pod }}{{ if and (eq .name "pawl") .state.running }}{{ $runs = true }}{{ end }}{{ end }}
+  {{- if and (not $runs) (lt . (int $.voters)) }}{{ $votersDown = add1 $votersDown }}{{ end }}
   {{- if not $ready }}
     {{- $unready = $name }}
   {{- else if $unready }}
-    {{- fail (printf "the update would stop pod %s while %s is not ready, which may block writes; wait for it, or accept that with --set forceRevision=%d" $name $unready $.revision) }}
+    {{- $rejection = $rejection | default (printf "the update would stop pod %s while %s is not ready, which may block writes; wait for it, or accept that with --set forceRevision=%d" $name $unready $.revision) }}
   {{- end }}
+{{- end }}
+{{- $isStuck := and (not $ready) (ne (toString .set.status.currentRevision) (toString .set.status.updateRevision)) }}
+{{- if and $rejection (not $isStuck) (le (mul 2 $votersDown) (int .voters)) }}{{ fail $rejection }}{{ end }}
+{{- end }}
+
+{{/* Explains a change of size, which Kubernetes would reject in a StatefulSet. */}}
+{{- define "pawl.validateClaims" -}}
+{{- $set := .set.metadata }}
+{{- $steps := list }}
+{{- range $claim := .set.spec.volumeClaimTemplates }}
+  {{- $from := .spec.resources.requests.storage }}
+  {{- $to := get $.claims .metadata.name | default $from }}
+  {{- $added := subf (include "pawl.number" $to) (include "pawl.number" $from) }}
+  {{- if lt $added 0.0 }}
+    {{- fail (printf "storage: the %s volumes cannot shrink from %s to %s" .metadata.name $from $to) }}
+  {{- else if gt $added 0.0 }}
+    {{- $names := list }}
+    {{- range until (int $.set.spec.replicas) }}{{ $names = append $names (printf "%s-%s-%d" $claim.metadata.name $set.name .) }}{{ end }}
+    {{- $steps = append $steps (printf `kubectl patch pvc %s -n %s -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` (join " " $names) $set.namespace $to) }}
+  {{- end }}
+{{- end }}
+{{- if and $steps (not .grows) }}
+  {{- $steps = append $steps (printf "kubectl delete statefulset %s -n %s --cascade=orphan" $set.name $set.namespace) }}
+  {{- fail (print "storage: to grow the volumes, set hooks.growVolumes=true, or repeat the upgrade after these commands, which restart no pod: " (join " && " $steps)) }}
 {{- end }}
 {{- end }}

@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chaoscmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/chart"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/control"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/debugcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/linkcmd"
@@ -37,7 +38,7 @@ func Root(app *cli.App) *cobra.Command {
 	root := app.Root()
 	root.AddCommand(serve.Command(app), dev.Command(app), cluster.Command(app), offline.Check(app), offline.Dump(app), offline.Recover(app))
 	root.AddCommand(backupcmd.Command(app), linkcmd.Command(app), schemacmd.Command(app), debugcmd.Command(app, Root))
-	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), control.Command(app), verifycmd.Command(app))
+	root.AddCommand(chaoscmd.Command(app), chaoscmd.GuardCommand(), control.Command(app), verifycmd.Command(app), chart.Command(app, Root))
 	topic, _, _ := root.Find([]string{"topic"}) // Root has it
 	topic.AddCommand(rebalance.ReplicasCommand(app))
 	for _, g := range helpGroups {

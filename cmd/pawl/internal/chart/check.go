@@ -1,0 +1,122 @@
+package chart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/cmd/pawl/config"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/internal/nodecheck"
+)
+
+const imageConfigFlag = "--config=/etc/pawl/server.properties"
+
+// check runs with the new pod template before a change, and rejects one that would harm the cluster.
+func (s *step) check(ctx context.Context) error {
+	if err := s.checkReferences(); err != nil {
+		if s.appliedReplicas(ctx) == 0 { // the installation may create them
+			s.say("nothing was checked, because this is a new release and %v", err)
+			return nil
+		}
+		return err
+	}
+	if err := s.pawl(ctx, s.app.Out, "serve --check "+imageConfigFlag); err != nil {
+		return err
+	}
+	cfg, err := loadConfig()
+	if err == nil && cfg.Record.Dir != "" { // most of a pod's file system is read-only
+		err = os.MkdirAll(cfg.Record.Dir, 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.checkRollout(ctx, cfg); err != nil {
+		return fmt.Errorf("%w; to accept the risk instead, upgrade with --set forceRevision=%d, or roll back with --no-hooks", err, s.NextRevision)
+	}
+	_, err = s.nodesToDrain(ctx)
+	return err
+}
+
+// checkReferences looks for the pods' Secrets and ConfigMaps. For the Job they are optional, or it would never start.
+func (s *step) checkReferences() error {
+	for pattern, source := range s.Files {
+		if found, _ := filepath.Glob(pattern); len(found) == 0 {
+			return fmt.Errorf("%s is missing", source)
+		}
+	}
+	for variable, source := range s.Env {
+		if _, ok := os.LookupEnv(variable); !ok {
+			return fmt.Errorf("%s is missing", source)
+		}
+	}
+	return nil
+}
+
+func loadConfig() (standalone.Config, error) {
+	var flags config.Flags
+	var set pflag.FlagSet
+	flags.Register(&set)
+	set.Parse([]string{imageConfigFlag}) // Register has defined it
+	settings, err := flags.Load(os.Environ())
+	if err != nil {
+		return standalone.Config{}, err
+	}
+	return brokerconfig.From(settings)
+}
+
+// checkRollout rejects a rolling update that would stop a working cluster. Kubernetes replaces the pods from the highest
+// index down, and waits only for those that it has replaced. So a broken template shows in the highest pod.
+func (s *step) checkRollout(ctx context.Context, cfg standalone.Config) error {
+	if s.Force || s.Rollout == "" || s.Rollout == s.applied.Rollout {
+		return nil
+	}
+	highest := min(s.Replicas, s.appliedReplicas(ctx)) - 1
+	if highest < 0 || inSync(s.host(highest)) != nil {
+		s.say("the restarts were not checked: the highest pod is not ready, so this change may be the correction")
+		return nil
+	}
+	var unready error
+	voters, unreadyVoters := len(cfg.Cluster.Controllers), 0
+	for i := range highest {
+		if err := inSync(s.host(i)); err != nil {
+			unready = fmt.Errorf("the update would stop pod %s-%d while %[1]s-%[3]d is not ready (%w); wait for it", s.Name, highest, i, err)
+			if i < voters && !errors.Is(err, errNotInSync) {
+				unreadyVoters++
+			}
+		}
+	}
+	from, to := s.applied.ExternalPort, s.ExternalPort
+	switch {
+	case 2*unreadyVoters > voters:
+		s.say("the restarts were not checked: most voters are down, so this change may be the correction")
+		return nil
+	case unready != nil:
+		return unready
+	case from != 0 && to != 0 && from != to:
+		return errors.New("the external port changes, which stalls external clients until all pods have restarted; stop those clients first")
+	}
+	err := nodecheck.Peers(ctx, cfg)
+	if hasPeers := highest > 0; err != nil && (hasPeers || errors.Is(err, nodecheck.ErrClusterID)) {
+		return fmt.Errorf("a new pod could not join the running nodes: %w", err)
+	}
+	return nil
+}
+
+// appliedReplicas returns the number of pods before the change. DNS shows those of kubectl scale and of older charts.
+func (s *step) appliedReplicas(ctx context.Context) int {
+	const maxGap = 3 // Pending pods have no address
+	count := s.applied.Replicas
+	for i := count; i < count+maxGap; i++ {
+		if _, err := net.DefaultResolver.LookupHost(ctx, s.host(i)); err == nil {
+			count = i + 1
+		}
+	}
+	return count
+}

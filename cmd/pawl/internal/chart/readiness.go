@@ -1,0 +1,45 @@
+package chart
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"os"
+	"time"
+)
+
+var errNotInSync = errors.New("its node is not in sync")
+
+// prober sends no credentials, and like the kubelet verifies no certificate.
+var prober = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
+// inSync runs a pod's readiness probe. The pod's protocol may differ from the target's.
+func inSync(host string) error {
+	resp, err := prober.Head("https://" + host + ":9644/ready?in-sync")
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		resp, err = prober.Head("http://" + host + ":9644/ready?in-sync")
+	}
+	if err == nil && resp.StatusCode != http.StatusOK {
+		return errNotInSync
+	}
+	return err
+}
+
+// settle is the startup probe. It delays the next update or eviction until this node has been in sync for a while, but
+// never keeps clients out: it ends if the Service has no other pod. A node that hangs is left to the liveness probe.
+func (s *step) settle(ctx context.Context) error {
+	for since := time.Now(); time.Since(since).Seconds() < float64(s.SettleSeconds) && ctx.Err() == nil; time.Sleep(time.Second) {
+		if errors.Is(inSync("localhost"), errNotInSync) {
+			since = time.Now()
+		}
+		conn, err := net.DialTimeout("tcp", s.Name+":9092", time.Second)
+		if err == nil {
+			conn.Close()
+		} else if errors.As(err, new(*os.SyscallError)) { // a rejection, unlike a timeout or a failure of DNS
+			break
+		}
+	}
+	return ctx.Err()
+}
