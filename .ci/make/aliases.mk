@@ -14,3 +14,5 @@ test-outages:
 
 check-plot check-packaging:
 	@$(MAKE) --no-print-directory check-modules MODULES=$(@:check-%=%)
+
+test-pods: test-kubernetes

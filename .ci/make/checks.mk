@@ -40,7 +40,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 
 release-check: export STEPS_VARIABLES = $(filter-out RESUME=%,$(MAKEOVERRIDES))
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release (RESUME=1)
-	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-helm avro-oracle test-azure \
+	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-helm test-kubernetes avro-oracle test-azure \
 		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
 		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" test-s3-short compare-clients \
 		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo \

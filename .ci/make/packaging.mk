@@ -1,5 +1,5 @@
 ##@ Packages, containers and Kubernetes
-.PHONY: test-containers test-containers-short test-pods podman java-tools
+.PHONY: test-containers test-containers-short podman java-tools
 
 test-packaging: ## test the archives and make install (Linux; needs zip and unzip)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
@@ -12,14 +12,10 @@ test-containers-short: podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of
 CONTAINER_DATA = workloads/internal/systemtest/containers/testdata
 CONTAINER_TOOLS = bin/outages bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
 
-test-containers: podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) $(HELM) ## the images, Compose, Testcontainers, the Debian unit and the chart's pods under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
+test-containers: podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) ## the images, Compose, Testcontainers and the Debian unit under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
 	$(GO) mod download
 	$(SYSTEM_TEST) $(call IN_PODMAN,DEBIAN_ROOT=$(CURDIR)/bin/debian-systemd.tar) -timeout 2h -tags containers ./systemtest/containers \
 		-compose $(abspath $(COMPOSE)) $(CONTAINERS)
-	$(if $(CONTAINERS),,@$(MAKE) --no-print-directory test-pods)
-
-test-pods: podman $(if $(PAWL),,bin/pawl) $(HELM) ## the part of test-containers that runs the chart's pods (needs the git history)
-	$(HELM_TEST) $(call IN_PODMAN) -run ^TestPods $(CONTAINERS)
 
 test-image: ## the part of test-containers that builds the Dockerfile and runs its images
 	@$(MAKE) --no-print-directory test-containers CONTAINERS="-run 'TestImage|TestTestcontainers'"
@@ -37,8 +33,17 @@ HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -coun
 test-helm: $(HELM) ## lint and render the Helm chart (needs the git history; installs Helm unless HELM names it)
 	@$(call again,$(HELM_TEST) -run ^TestChart)
 
-test-kubernetes: $(HELM) $(KUBE_BIN)/kube-apiserver ## install the chart on a Kubernetes control plane on loopback (also needs micromamba or KUBE_BIN)
-	@$(call again,$(HELM_TEST) -v -run ^TestKubernetes -kube-bin $(abspath $(KUBE_BIN)))
+RELEASED_PAWL ?= bin/pawl-0.8.0
+IN_KUBERNETES = PAWL=$(abspath $(or $(PAWL),bin/pawl)) KUBE_BIN=$(abspath $(KUBE_BIN)) CONTAINERD_ROOT=$(CURDIR)/bin/containerd $(CURDIR)/.ci/with-kubernetes
+
+kubernetes-tools: podman $(if $(PAWL),,bin/pawl) $(KUBE_BIN)/kubelet bin/containerd
+	@$(call apt-install,busybox-static python3)
+
+test-kubernetes: kubernetes-tools $(HELM) $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
+	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env RELEASED_PAWL=$(abspath $(RELEASED_PAWL)) $(IN_KUBERNETES)" -run ^TestKubernetes $(KUBERNETES)
+
+kubernetes-shell: kubernetes-tools $(HELM) ## open a shell in such a Kubernetes, which ends with it (PAWL=binary; COMMAND replaces the shell)
+	@PATH="$(abspath $(dir $(HELM))):$$PATH" $(IN_KUBERNETES) $(or $(COMMAND),bash)
 
 manifest: $(HELM) ## generate deploy/statefulset.yaml from the chart
 	$(HELM_TEST) -run ^TestChartGeneratesManifest -rewrite

@@ -28,9 +28,24 @@ else
 	GOBIN=$(CURDIR)/$(@D) $(GO) install helm.sh/helm/v4/cmd/helm@v4.2.0
 endif
 
-bin/kubernetes/bin/kube-apiserver:
-	@command -v micromamba >/dev/null || { echo "install micromamba, or set KUBE_BIN to a directory with etcd, kubectl and Kubernetes' servers" >&2; exit 1; }
-	micromamba create --yes --quiet --prefix $(CURDIR)/bin/kubernetes --override-channels --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
+bin/kubernetes/bin/kubelet:
+	@command -v micromamba >/dev/null || { echo "install micromamba, or set KUBE_BIN to a directory with etcd, CoreDNS, kubectl, the kubelet and Kubernetes' servers" >&2; exit 1; }
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/kubernetes --override-channels --channel conda-forge kubernetes-server=1.34.3 \
+		kubernetes-node=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16 coredns
+
+# Unpacked instead of installed, so that no service starts.
+bin/containerd:
+	rm -rf $@.partial && mkdir -p $@.partial
+	cd $@.partial && apt-get update -qq && apt-get download -qq containerd containernetworking-plugins && \
+		for package in *.deb; do dpkg -x $$package . && rm $$package || exit; done
+	mv $@.partial $@
+
+bin/prometheus-types:
+	cd / && $(GO) mod download github.com/prometheus-operator/prometheus-operator@v0.92.1
+	install -D -m 644 -t $@ $(addprefix "$$($(GO) env GOMODCACHE)"/github.com/prometheus-operator/prometheus-operator@v0.92.1/example/prometheus-operator-crd/monitoring.coreos.com_,podmonitors.yaml prometheusrules.yaml)
+
+bin/pawl-0.8.0:
+	.ci/with-release 31a61a7a '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/$@ ./cmd/pawl'
 
 bin/kafka: workloads/internal/systemtest/interop/testdata/kafka/pom.xml
 bin/kafka-tests/jars: $(KAFKA_TESTS)/pom.xml

@@ -6,8 +6,11 @@ import (
 	"flag"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	core "k8s.io/api/core/v1"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate "+manifestPath)
@@ -20,7 +23,7 @@ const manifestHeader = `# Generated from deploy/helm by make manifest.
 
 func TestChartGeneratesManifest(t *testing.T) {
 	// Existing clusters may have volumes that share a host, or an update strategy that was set with kubectl.
-	text := newOfflineShell(t).run(t, helmTemplate+"--set spread.hosts=preferred,updateStrategy=")
+	text := newOfflineShell(t).run(t, helmTemplate+"--set spread.hosts=preferred,updateStrategy=,hooks.enabled=false")
 	if *rewrite {
 		noise := regexp.MustCompile(`(?m)\A---\n|^# Source: .*\n|^\n`)
 		write(t, repository+"/"+manifestPath, manifestHeader+noise.ReplaceAllString(text, ""))
@@ -41,7 +44,7 @@ func TestChartKeepsImmutableFields(t *testing.T) {
 	}
 	sh := newOfflineShell(t)
 	got := immutable(sh.render(t, ""))
-	for _, released := range []string{releasedManifest(t), sh.run(t, "helm template pawl "+releasedChart(t))} {
+	for _, released := range []string{releasedManifest(t), sh.run(t, "helm template pawl "+releasedChart(t, release040))} {
 		if want := immutable(parseManifest(t, released)); !reflect.DeepEqual(got, want) {
 			t.Errorf("the chart has %v, and a release %v", got, want)
 		}
@@ -52,14 +55,17 @@ func TestChartAppliesValues(t *testing.T) {
 	sh := newOfflineShell(t)
 	text := sh.run(t, "helm template orders deploy/helm -f "+allValues)
 	wantContains(t, text, "registry-login", "broker-pool", "broker-taint", "broker-priority", "broker-account", "pod-label", "pod-note",
-		"service-note", "fast-disks", "2Ti", "8Gi", "OnDelete", "successThreshold: 13", "main-prometheus")
+		"service-note", "fast-disks", "2Ti", "8Gi", "OnDelete", `"settleSeconds": 60`, "main-prometheus")
 	m := parseManifest(t, text)
-	wantContains(t, strings.Join(expand(m.pod(5), map[string]string{"s3/key": "secret"}), "\n"),
-		",4@pawl-orders-4.pawl-orders-nodes.streaming.svc:9093\n", "EXTERNAL://pawl-orders-5.kafka.example.com:30095\n",
-		"PAWL_LOG_RETENTION_BYTES=1000000000000\n", "PAWL_AUTO_CREATE_TOPICS_ENABLE=false\n", "PAWL_TRASH_RETENTION_MS=0\n",
-		"PAWL_MIN_INSYNC_REPLICAS=3\n", "PAWL_SUPER_USERS=User:$(POD)$$\n", "AWS_SECRET_ACCESS_KEY=secret")
+	wantContains(t, text, ",4@pawl-orders-4.$(DOMAIN):9093", "EXTERNAL://$(POD).kafka.example.com:3009$(PAWL_NODE_ID)", "AWS_SECRET_ACCESS_KEY")
+	for name, value := range map[string]string{"LOG_RETENTION_BYTES": "1000000000000", "AUTO_CREATE_TOPICS_ENABLE": "false",
+		"TRASH_RETENTION_MS": "0", "MIN_INSYNC_REPLICAS": "3", "SUPER_USERS": "User:$$(POD)$$$$"} {
+		if !slices.Contains(m.set.Spec.Template.Spec.Containers[0].Env, core.EnvVar{Name: "PAWL_" + name, Value: value}) {
+			t.Errorf("the pods lack PAWL_%s=%s", name, value)
+		}
+	}
 	external := m.services["pawl-orders-5-external"].Spec
-	if external.Ports[0].NodePort != 30095 || external.Selector["statefulset.kubernetes.io/pod-name"] != m.pod(5).Name {
+	if external.Ports[0].NodePort != 30095 || external.Selector["statefulset.kubernetes.io/pod-name"] != "pawl-orders-5" {
 		t.Errorf("the advertised port does not lead to pod 5: %v", external)
 	}
 	wantContains(t, sh.run(t, helmTemplate+"-f production.yaml --set external.sourceRanges={192.0.2.0/24}"), "192.0.2.0/24", `{name: "pawl-ca", key: ca.crt}`)
@@ -79,13 +85,38 @@ func TestChartAsPackagedSubcharts(t *testing.T) {
 }
 
 // helm upgrade --reuse-values also reuses the defaults of the old chart.
-func TestChartKeepsPodsWithReleasedValues(t *testing.T) {
+func TestChartKeepsSettingsWithReleasedValues(t *testing.T) {
+	const flags = " --set tls.secret=a,sasl.secret=b,image=pawl:0.7.0"
+	for _, commit := range []string{release070, release080} {
+		sh, chart := newOfflineShell(t), releasedChart(t, commit)
+		sh.run(t, "helm show values "+chart+" > deploy/helm/values.yaml")
+		got, want := sh.render(t, flags), parseManifest(t, sh.run(t, "helm template pawl "+chart+flags))
+
+		// Without what the chart has added for commands in a pod, the objects are the same.
+		pod := &got.set.Spec.Template
+		node := &pod.Spec.Containers[0]
+		isAdded := regexp.MustCompile(`^(HELD_PAWL_NODES|PAWL_COMMAND_CONFIG|admin|client)$`).MatchString
+		node.Env = slices.DeleteFunc(node.Env, func(v core.EnvVar) bool { return isAdded(v.Name) })
+		node.VolumeMounts = slices.DeleteFunc(node.VolumeMounts, func(v core.VolumeMount) bool { return isAdded(v.Name) })
+		pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v core.Volume) bool { return isAdded(v.Name) })
+		pod.Annotations, got.set.Annotations = nil, want.set.Annotations
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("the chart has %v, and release %s %v", got, commit, want)
+		}
+		if found := regexp.MustCompile(`pawl-(drain|scale|grow)`).FindString(sh.run(t, helmTemplate+flags)); found != "" {
+			t.Errorf("the values of release %s get %s", commit, found)
+		}
+	}
+}
+
+func TestChartWithoutHooks(t *testing.T) {
 	sh := newOfflineShell(t)
-	run(t, repository, "git", "archive", "--prefix", "pawl/", "--output", sh.dir+"/old.tgz", "1ac2d32e:deploy/helm")
-	sh.run(t, "helm show values old.tgz > deploy/helm/values.yaml")
-	const flags = "--set tls.secret=a,sasl.secret=b"
-	if got, want := sh.render(t, flags), parseManifest(t, sh.run(t, "helm template pawl old.tgz "+flags)); !reflect.DeepEqual(got, want) {
-		t.Errorf("the chart has %v, and release 0.7.0 %v", got, want)
+	text := sh.run(t, helmTemplate+"-f production.yaml --set hooks.enabled=false")
+	if strings.Contains(text, "helm.sh/hook") {
+		t.Errorf("a hook remains:\n%s", text)
+	}
+	if !reflect.DeepEqual(parseManifest(t, text), sh.render(t, "-f production.yaml")) {
+		t.Error("turning the hooks off changes the cluster")
 	}
 }
 
@@ -96,7 +127,10 @@ func TestChartLeavesIDsToOpenShift(t *testing.T) {
 	}
 }
 
-var allValues = repository + "/workloads/internal/systemtest/packaging/testdata/values.yaml"
+var (
+	testdata  = repository + "/workloads/internal/systemtest/packaging/testdata/"
+	allValues = testdata + "values.yaml"
+)
 
 func TestChartRejectsValues(t *testing.T) {
 	const production = "-f production.yaml "
@@ -118,6 +152,9 @@ func TestChartRejectsValues(t *testing.T) {
 		{"--set external.sourceRanges={10.0.0.1}", "sourceRanges/0"},
 		{"--set replicas=2", "voters (3) exceeds replicas (2)"},
 		{"--set drained={2}", "drained lists node 2"},
+		{"--set hold={3}", "hold lists node 3"},
+		{"--set hooks.scaling=true", "scaling"},
+		{"--set resources.requests.memory=2.5Gi", "exceeds its limit"},
 		{"--set config.num.partitions=3", "num"},
 		{`--set 'config.log\.dirs=/tmp'`, "controls log.dirs"},
 		{`--set 'config.default\.replication\.factor=4'`, "exceeds replicas"},

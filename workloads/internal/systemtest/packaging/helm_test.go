@@ -47,10 +47,13 @@ func releasedManifest(t *testing.T) string {
 	return run(t, repository, "git", "show", "a4a9106:"+manifestPath)
 }
 
-// releasedChart returns the path of an archive with the chart of release 0.4.0.
-func releasedChart(t *testing.T) string {
+// The commits of releases.
+const release040, release070, release080 = "5a5e9b84", "1ac2d32e", "31a61a7a"
+
+// releasedChart returns the path of an archive with the chart of a release.
+func releasedChart(t *testing.T, commit string) string {
 	path := filepath.Join(t.TempDir(), "pawl.tgz")
-	run(t, repository, "git", "archive", "--prefix", "pawl/", "--output", path, "5a5e9b84:deploy/helm")
+	run(t, repository, "git", "archive", "--prefix", "pawl/", "--output", path, commit+":deploy/helm")
 	return path
 }
 
@@ -59,7 +62,7 @@ func releasedChart(t *testing.T) string {
 type shell struct{ dir string }
 
 // newShell returns a shell whose kubeconfig names one server.
-func newShell(t *testing.T, server, caFile, token string) shell {
+func newShell(t *testing.T, namespace, server, caFile, token string) shell {
 	sh := shell{t.TempDir()}
 	for _, dir := range []string{"/deploy", "/docs/monitoring"} {
 		check(t, os.CopyFS(sh.dir+dir, os.DirFS(repository+dir)))
@@ -79,13 +82,13 @@ users: [{name: test, user: {token: %q}}]
 func newOfflineShell(t *testing.T) shell {
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
-	return newShell(t, server.URL, "", "")
+	return newShell(t, namespace, server.URL, "", "")
 }
 
 func (sh shell) command(t *testing.T, script string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	cmd.Dir = sh.dir
-	path := strings.Join([]string{filepath.Dir(*helmPath), *kubeBin, os.Getenv("PATH")}, ":")
+	path := strings.Join([]string{filepath.Dir(*helmPath), os.Getenv("PATH")}, ":")
 	cmd.Env = []string{"HOME=" + sh.dir, "KUBECONFIG=" + sh.dir + "/kubeconfig", "PATH=" + path}
 	return cmd
 }
@@ -105,7 +108,7 @@ func (sh shell) wantFailure(t *testing.T, script, message string) string {
 	t.Helper()
 	out, err := sh.command(t, script).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), message) {
-		t.Errorf("%s: want a failure with %q, got %v:\n%.1000s", script, message, err, out)
+		t.Fatalf("%s: want a failure with %q, got %v:\n%.3000s", script, message, err, out)
 	}
 	return string(out)
 }

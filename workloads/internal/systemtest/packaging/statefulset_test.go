@@ -1,7 +1,6 @@
 package packaging
 
 import (
-	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -15,7 +14,6 @@ import (
 const (
 	namespace    = "streaming"
 	manifestPath = "deploy/statefulset.yaml"
-	indexLabel   = "apps.kubernetes.io/pod-index"
 )
 
 // manifest holds the objects of one cluster, except those for monitoring.
@@ -48,22 +46,14 @@ func loadManifest(t *testing.T) manifest {
 	return parseManifest(t, read(t, repository+"/"+manifestPath))
 }
 
-// pod returns the pod that the StatefulSet controller would create.
-func (m manifest) pod(index int) core.Pod {
-	template := m.set.Spec.Template.DeepCopy()
-	pod := core.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
-	pod.Name, pod.Namespace = fmt.Sprintf("%s-%d", m.set.Name, index), namespace
-	pod.Labels[indexLabel] = fmt.Sprint(index)
-	return pod
-}
-
 // Readiness is the only pause that every supported Kubernetes applies to a Parallel
 // StatefulSet, and the only one that a PodDisruptionBudget counts.
 func TestRestartedPodHasTimeToCatchUp(t *testing.T) {
-	probe := loadManifest(t).set.Spec.Template.Spec.Containers[0].ReadinessProbe
-	if pause := (max(probe.SuccessThreshold, 1) - 1) * probe.PeriodSeconds; pause < 30 {
-		t.Errorf("a pod is ready %d s after its node, want 30 s", pause)
+	node := loadManifest(t).set.Spec.Template.Spec.Containers[0]
+	if command := strings.Join(node.StartupProbe.Exec.Command, " "); !strings.Contains(command, `"settleSeconds": 30`) {
+		t.Errorf("the startup probe is %s, want a pause of 30 s", command)
 	}
+	probe := node.ReadinessProbe
 	if probe.HTTPGet.Path != "/ready?in-sync" {
 		t.Errorf("with the probe %s, a pod is ready while it is out of sync", probe.HTTPGet.Path)
 	}

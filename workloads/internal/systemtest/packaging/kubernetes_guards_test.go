@@ -1,0 +1,174 @@
+//go:build helm
+
+package packaging
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+const forceAdvice = `(--set forceRevision=\d+)`
+
+func TestKubernetesBadInput(t *testing.T) {
+	r := newRelease(t)
+	r.install(t, quick)
+	verify, kept := r.startLedger(t), r.keepsPods(t)
+	r.wantFailure(t, helmUpgrade+typo, "log.retention.hours")
+	write(t, r.dir+"/keytab.yaml", example(t, "extraVolumes"))
+	for flags, cause := range map[string]string{
+		`--set 'config.pawl\.remote\.url=file:///a'`:                                            "needs remote.log.storage.system.enable",
+		`--set 'config.pawl\.record\.dir=/a'`:                                                   "read-only file system",
+		`--set 'config.cluster\.id=MkU3OEVBNTcwNTJENDM2Qg'`:                                     "the cluster id differs",
+		`--set-json 'env=[{"name":"A","valueFrom":{"secretKeyRef":{"name":"s3","key":"id"}}}]'`: "Secret s3 or its key id is missing",
+		"-f keytab.yaml": "Secret pawl-keytab is missing",
+		"--set image=pawl:released,hooks.scale=true": "unknown command",
+		"--set voters=1": "set cluster.id",
+	} {
+		r.wantFailure(t, helmUpgrade+flags, cause)
+	}
+	for flags, cause := range map[string]string{
+		"image=localhost/missing:1":   "Failed to pull image",
+		"serviceAccountName=missing":  `serviceaccount "missing" not found`,
+		"nodeSelector.pool=missing":   "node affinity/selector",
+		"resources.requests.cpu=5000": "Insufficient cpu",
+	} {
+		r.wantFailure(t, helmUpgrade+"--set hooks.timeoutSeconds=15,"+flags, "pre-upgrade hooks failed")
+		r.await(t, r.example(t, "kubectl events"), cause)
+	}
+	kept()
+	r.roll(t, "kubectl delete pod pawl-0")
+	verify()
+}
+
+func TestKubernetesCorrection(t *testing.T) {
+	r := newRelease(t)
+	r.install(t, quick)
+	verify := r.startLedger(t)
+	r.run(t, helmUpgrade+"--no-hooks"+typo)
+	r.await(t, "kubectl logs pawl-2", "3x")
+	r.run(t, "kubectl delete pod pawl-0")
+	r.await(t, "kubectl logs pawl-0", "3x")
+	r.roll(t, helmUpgrade+strings.Replace(typo, "3x", "3", 1)+"; kubectl delete pod pawl-0 pawl-2")
+
+	t.Log("An urgent fix passes while the quorum is down, but no node may go.")
+	restore0, restore1 := r.strand(t, "pawl-0"), r.strand(t, "pawl-1")
+	r.wantFailure(t, helmUpgrade+`--set 'replicas=1,voters=1,hooks.scale=true,config.cluster\.id=a'`, "cannot tell whether")
+	r.run(t, helmUpgrade+"--set podLabels.fix=urgent")
+	restore0()
+	restore1()
+	r.roll(t, "")
+	verify()
+}
+
+func TestKubernetesRollback(t *testing.T) {
+	r := newRelease(t)
+	r.install(t, quick)
+	verify := r.startLedger(t)
+	r.roll(t, helmUpgrade+"--set replicas=5")
+	r.await(t, inPod+"cluster nodes", `(?m)^4 .* 0 +0 +0$`) // no automation by default
+	r.run(t, inPod+"cluster rebalance --wait")
+	kept := r.keepsPods(t)
+	message := r.wantRejectedRollback(t, "still hold partitions")
+	r.wantFailure(t, helmUpgrade+"--set replicas=3", "pawl cluster drain 3")
+	r.wantFailure(t, helmUpgrade+"--set 'replicas=3,drained={3,4}'", "still hold partitions")
+	kept()
+	r.run(t, inPod+advice(t, message, `first run pawl ([a-z 0-9]+)`))
+	r.roll(t, "helm rollback pawl 1")
+
+	t.Log("A pod that is down holds up an update, unless that is forced.")
+	restore := r.strand(t, "pawl-0")
+	r.run(t, helmUpgrade+"--set hooks.timeoutSeconds=200")
+	const update, rejection = helmUpgrade + "--set podLabels.a=b ", "while pawl-0 is not ready"
+	r.run(t, update+"--dry-run=server --set updateStrategy=OnDelete")
+	r.run(t, update+advice(t, r.wantFailure(t, update, rejection), forceAdvice))
+	restore()
+	r.roll(t, "")
+	restore = r.strand(t, "pawl-0")
+	r.wantFailure(t, helmUpgrade+"--set podLabels.a=c", rejection) // the advice applied only once
+	r.wantRejectedRollback(t, rejection)
+	r.run(t, "helm rollback pawl 1 --no-hooks")
+	restore()
+	r.roll(t, "")
+	verify()
+}
+
+func TestKubernetesRendered(t *testing.T) {
+	r := newRelease(t)
+	r.roll(t, r.sync(t, quick+"--set replicas=4"))
+	verify, kept := r.startLedger(t), r.keepsPods(t)
+	r.wantFailure(t, r.sync(t, quick), "still hold partitions")
+	r.wantFailure(t, r.sync(t, quick+"--set replicas=4"+typo), "log.retention.hours")
+	r.createSecrets(t)
+	r.wantFailure(t, r.sync(t, quick+"--set replicas=4"+secured), "could not join")
+	kept()
+	restore := r.strand(t, "pawl-0")
+	r.wantFailure(t, r.sync(t, quick+"--set replicas=4,podLabels.a=b"), "while pawl-0 is not ready")
+	restore()
+	r.roll(t, "")
+	r.roll(t, r.sync(t, quick+"--set hooks.scale=true,hooks.growVolumes=true,storage.size=11Gi"))
+	r.await(t, inPod+"cluster nodes | wc -l", "^4")
+	r.await(t, claimSizes, "^11Gi 11Gi 11Gi")
+
+	t.Log("kubectl apply accepts the Jobs with any values.")
+	for _, seconds := range []string{"100", "101"} {
+		r.run(t, helmTemplate+quick+"--set storage.size=11Gi,hooks.timeoutSeconds="+seconds+" | kubectl apply -f -")
+	}
+	verify()
+}
+
+// The Secrets belong to the application, so they appear only after the first hooks.
+func TestKubernetesFirstSync(t *testing.T) {
+	r := newRelease(t)
+	r.createSecrets(t)
+	r.run(t, `for secret in $(kubectl get secrets -o name); do
+		kubectl get $secret -o yaml | grep -vE 'uid:|resourceVersion:' > deploy/helm/templates/${secret#*/}.yaml; kubectl delete $secret; done`)
+	r.roll(t, r.sync(t, quick+secured+"--set hooks.scale=true,hooks.growVolumes=true"))
+	r.startLedger(t)()
+}
+
+func TestKubernetesSidecar(t *testing.T) {
+	r := newRelease(t)
+	r.run(t, "kubectl create -f "+testdata+"injector.yaml")
+	r.await(t, "kubectl run probe --image pawl:local --dry-run=server --overrides '"+
+		`{"spec": {"securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}}, "containers": [{"name": "a", "image": "a",
+		"securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}}}]}}' -o yaml`, "name: proxy")
+	r.install(t, quick+"--set replicas=1,voters=1")
+	r.await(t, "kubectl get pod pawl-0", "2/2")
+	kept := r.keepsPods(t)
+	r.run(t, helmUpgrade)
+	const inject = helmUpgrade + `--set-string 'hooks.podLabels.sidecar\.istio\.io/inject=true' `
+	r.run(t, inject+"--set hooks.podLabels.native=yes")
+	r.wantFailure(t, inject+"--set hooks.podLabels.native=no,hooks.timeoutSeconds=15", "pre-upgrade hooks failed")
+	r.run(t, inject+"--set hooks.podLabels.native=no,hooks.enabled=false")
+	kept()
+}
+
+func TestKubernetesOtherCA(t *testing.T) {
+	r := newRelease(t)
+	r.createSecrets(t)
+	r.install(t, quick+secured)
+	r.run(t, "mkdir new; cd new\n"+r.example(t, "openssl")+strings.ReplaceAll(r.example(t, "create secret"), "pawl-", "new-"))
+	r.wantFailure(t, helmUpgrade+"--set tls.secret=new-tls,tls.caSecret=new-ca", "must first trust a new CA")
+	r.wantFailure(t, helmUpgrade+"--set tls.secret=missing", "Secret missing")
+
+	r.run(t, "cat new/ca.crt >> ca.crt; kubectl create secret generic both --from-file ca.crt")
+	verify := r.startLedger(t)
+	for _, step := range []string{"caSecret=both", "secret=new-tls", "caSecret=new-ca"} {
+		r.roll(t, helmUpgrade+"--set tls."+step)
+	}
+	verify()
+	r.run(t, helmUpgrade+secured+advice(t, r.wantFailure(t, helmUpgrade+secured, "could not join"), forceAdvice))
+}
+
+func TestKubernetesExternalPort(t *testing.T) {
+	r := newRelease(t)
+	r.install(t, quick+"--set external.domain=ports.example.com,external.allowAnonymous=true")
+	pawl := os.Getenv("PAWL")
+	r.await(t, pawl+" cluster nodes --brokers pawl-0.ports.example.com:9094", "pawl-2.ports.example.com:9094")
+	produce(t, pawl, "pawl-0.ports.example.com:9094")
+	const change, rejection = helmUpgrade + "--set external.firstNodePort=30010 ", "the external port changes"
+	r.roll(t, change+advice(t, r.wantFailure(t, change, rejection), forceAdvice))
+	consume(t, pawl, "pawl-0.ports.example.com:30010")
+	r.wantRejectedRollback(t, rejection)
+}
