@@ -30,16 +30,29 @@ func inSync(host string) error {
 // settle is the startup probe. It delays the next update or eviction until this node has been in sync for a while, but
 // never keeps clients out: it ends if the Service has no other pod. A node that hangs is left to the liveness probe.
 func (s *step) settle(ctx context.Context) error {
-	for since := time.Now(); time.Since(since).Seconds() < float64(s.SettleSeconds) && ctx.Err() == nil; time.Sleep(time.Second) {
+	reachesPods := func() bool { return !os.IsTimeout(dial(s.host(0))) && !os.IsTimeout(dial(s.host(1))) }
+	failures := 0 // of the Service, in a row
+	for since := time.Now(); time.Since(since).Seconds() < float64(s.SettleSeconds) && ctx.Err() == nil; time.Sleep(time.Second / 2) {
 		if errors.Is(inSync("localhost"), errNotInSync) {
 			since = time.Now()
 		}
-		conn, err := net.DialTimeout("tcp", s.Name+":9092", time.Second)
-		if err == nil {
-			conn.Close()
-		} else if errors.As(err, new(*os.SyscallError)) { // a rejection, unlike a timeout or a failure of DNS
+		failures++
+		err := dial(s.Name)
+		if err == nil || errors.As(err, new(*net.DNSError)) {
+			failures = 0
+		}
+		// An empty Service may drop connections instead of rejecting them. So does a NetworkPolicy, but also those to pods.
+		if failures >= 2 && (!os.IsTimeout(err) || reachesPods()) {
 			break
 		}
 	}
 	return ctx.Err()
+}
+
+func dial(host string) error {
+	conn, err := net.DialTimeout("tcp", host+":9092", time.Second/2)
+	if err == nil {
+		conn.Close()
+	}
+	return err
 }
