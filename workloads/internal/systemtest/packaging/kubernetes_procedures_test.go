@@ -62,7 +62,7 @@ func TestKubernetesManual(t *testing.T) {
 	kept()
 
 	t.Log("The API server accepts the remaining values.")
-	r.run(t, "helm template orders deploy/helm -f "+allValues+" --set external.firstNodePort=30020 | kubectl create --dry-run=server -f -")
+	r.run(t, "helm template orders deploy/helm --skip-tests -f "+allValues+" --set external.firstNodePort=30020 | kubectl create --dry-run=server -f -")
 }
 
 func TestKubernetesHelmTest(t *testing.T) {
