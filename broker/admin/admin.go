@@ -105,8 +105,12 @@ func serveLive(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "alive"
 // no wait avoids are listed with the parameter verbose, and also cause a 503 with strict.
 func safeToRestart(b *standalone.Broker) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		reasons, unavoidable := b.RestartEffects()
 		isSet := func(name string) bool { return r.URL.Query().Has(name) && r.URL.Query().Get(name) != "false" }
+		effects := b.RestartEffects
+		if isSet("new-settings") {
+			effects = b.StopEffects
+		}
+		reasons, unavoidable := effects()
 		strict := isSet("strict")
 		if !strict && !isSet("verbose") {
 			unavoidable = nil

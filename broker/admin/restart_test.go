@@ -1,8 +1,11 @@
 package admin
 
 import (
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/pawlbroker/pawl/broker/security/securitytest"
 )
 
 func TestSafeToRestartNamesUnavoidableOutages(t *testing.T) {
@@ -27,4 +30,16 @@ func TestSafeToRestartIgnoresTheTrash(t *testing.T) {
 	if body := f.expect("/safe-to-restart?strict", 503, "later/0"); strings.Contains(body, "deleted") {
 		t.Error(body)
 	}
+}
+
+func TestSafeToRestartWithNewSettings(t *testing.T) {
+	store := securitytest.File(t, securitytest.NewCA().Issue("node").PEM())
+	f := newFixture(t, "SSL", map[string]string{"ssl.keystore.location": store})
+	f.await("/safe-to-restart", "safe\n")
+	if err := os.Remove(store); err != nil {
+		t.Fatal(err)
+	}
+	const advised = "/safe-to-restart?new-settings"
+	f.expect("/safe-to-restart", 503, advised)
+	f.expect(advised, 200, "safe")
 }

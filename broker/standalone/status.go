@@ -139,11 +139,18 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 
 // RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
+	reasons, unavoidable = b.StopEffects()
+	if err := b.startCheck.run(); err != nil {
+		reasons = slices.Insert(reasons, 0, fmt.Sprintf("this node could not start again with its running settings: %v; "+
+			"correct that, or ask /safe-to-restart?new-settings if the restart changes them", err))
+	}
+	return reasons, unavoidable
+}
+
+// StopEffects is RestartEffects without the check that the node could start again.
+func (b *Broker) StopEffects() (reasons, unavoidable []string) {
 	status, image, voters := b.node.snapshot()
 	reasons, unavoidable = restartEffects(b.node.self, status, image, voters, b.trailingNodes())
-	if err := b.startCheck.run(); err != nil {
-		reasons = slices.Insert(reasons, 0, fmt.Sprintf("this node could not start again: %v; correct that first", err))
-	}
 	return append(reasons, disconnectedSuccessors(b.node.self, image, voters, b.ClusterHealth().Nodes)...), unavoidable
 }
 
