@@ -163,12 +163,15 @@ func (p *Position) measure(groupType string, logStart int64, fetched FetchOffset
 	}
 }
 
-// Lag returns the sum of the known lags of the group's positions, and whether no error has left one out.
+// Lag returns the sum of the known lags of the group's positions, and whether it is meaningful: no error has left a lag
+// out, and not all are unknown.
 func (g *Group) Lag() (sum int64, complete bool) {
 	complete = g.Offsets.Err == nil
+	anyKnown := len(g.Positions) == 0
 	for _, p := range g.Positions {
 		sum += max(p.Lag, 0)
 		complete = complete && (p.Lag >= 0 || p.noPosition)
+		anyKnown = anyKnown || p.Lag >= 0
 	}
-	return sum, complete
+	return sum, complete && anyKnown
 }

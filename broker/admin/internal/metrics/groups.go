@@ -24,6 +24,7 @@ func (p *progress) add(other progress) {
 	p.records += other.records
 	p.ageMillis = max(p.ageMillis, other.ageMillis)
 	p.unknown = p.unknown || other.unknown
+	p.noPosition = p.noPosition && other.noPosition
 }
 
 // writeGroupCounts counts all groups that this node coordinates, and as omitted what the sample does not describe.
@@ -50,7 +51,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 			continue
 		}
 		groupLabel := label("consumergroup", g.ID)
-		var total progress
+		total := progress{lag: lag{noPosition: len(g.Offsets) > 0}}
 		// A group's offsets are sorted by topic, so the last row of byTopic accumulates currentTopic. That row
 		// is added with the topic's first admitted offset. A topic without any has no row, and counts only in
 		// the group's total.
@@ -61,7 +62,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 				byPartition.add(groupLabel.and(partitionLabels(o.Topic, o.Partition)), p)
 				if o.Topic != currentTopic {
 					currentTopic = o.Topic
-					byTopic.add(groupLabel.and(label("topic", currentTopic)), progress{})
+					byTopic.add(groupLabel.and(label("topic", currentTopic)), progress{lag: lag{noPosition: true}})
 				}
 			}
 			total.add(p)
@@ -96,7 +97,7 @@ func writeProgress(w *writer, byPartition, byTopic, byGroup rows[progress]) {
 	byTopic.write(w.gauge("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets in a topic."), offset)
 
 	// Omit the rows with an unknown lag: a sum without some partitions would look as if the lag had
-	// fallen. A partition without a position only lacks its own row, since it may never get one.
+	// fallen. A partition without a position may never get one, so a sum needs only one partition that has.
 	for _, r := range []*rows[progress]{&byPartition, &byTopic, &byGroup} {
 		*r = slices.DeleteFunc(*r, func(p row[progress]) bool { return p.item.unknown || p.item.noPosition })
 	}
