@@ -21,7 +21,7 @@ const (
 type handover struct {
 	term       quorum.Term // the latest, which this node has known since termSince
 	termSince  clock.Instant
-	stableTerm quorum.Term // the latest that has lasted for stableTermAfter
+	stableTerm quorum.Term // the latest that has lasted for stableTermAfter, or has ended a handover
 }
 
 // reviewHandover reports whether the broker should try to get fenced.
@@ -34,6 +34,7 @@ func (n *Node) reviewHandover(now clock.Instant) bool {
 	}
 	if n.partitionTable.Unreachable() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
 		n.partitionTable.AbandonHandover()
+		h.stableTerm = h.term
 	}
 	return n.partitionTable.Unreachable()
 }

@@ -126,18 +126,15 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 // wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag. The
 // first handover is a failover, for which a topic may allow an unclean election. A repeated one can come at any later time.
 func (r *reachability) wouldLoseOldRecords(p *local.Partition, repeats bool, now clock.Instant) bool {
-	var eligible, active []replica.FollowerStatus
+	var all, successors []replica.FollowerStatus
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {
-		if b := r.Broker(f.Node); b != nil && b.Active {
-			active = append(active, f)
-			if f.MayLead {
-				eligible = append(eligible, f)
-			}
+		all = append(all, f)
+		if b := r.Broker(f.Node); f.MayLead && b != nil && b.Active {
+			successors = append(successors, f)
 		}
 	})
-	successors := eligible
-	if repeats && len(eligible) == 0 && p.Topic.Config.UncleanLeaderAllowed {
-		successors = active
+	if repeats && len(successors) == 0 && p.Topic.Config.UncleanLeaderAllowed {
+		successors = all // one that is down may return during the handover
 	}
 	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
 	return slices.ContainsFunc(successors, func(f replica.FollowerStatus) bool {

@@ -30,9 +30,11 @@ func TestKnownLimitsGiveTheirReasons(t *testing.T) {
 	for name, reason := range map[string]string{
 		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
 		"full-leader": "no space for the metadata", "unheard-brokers": "takes it for dead",
+		"stale-broker": "keeps the client", "unloaded-coordinator": "cannot load",
 	} {
 		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
-		if !strings.HasPrefix(out, "seed 1: ok, but 1 of") {
+		stopsProducers := name != "unloaded-coordinator"
+		if stopsProducers && !strings.HasPrefix(out, "seed 1: ok, but 1 of") {
 			t.Errorf("the verdict of %s omits the stopped partition: %s", name, out)
 		}
 	}
@@ -68,15 +70,23 @@ topics: {t: {replicas: [[4, 5, 6]], min.insync.replicas: 2}}, load: {duration: 6
 
 func TestRepeatedHandoverCausesNoUncleanElection(t *testing.T) {
 	longtest.Skip(t)
-	file := writeScenario(t, `{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], load: {duration: 65s, rate: 1, record-bytes: 1500, backoff: 250ms},
+	for _, followerFault := range []string{"", ", {at: 50s, action: stop, nodes: [4], for: 17s}"} {
+		file := writeScenario(t, `{zones: {a: [1, 2, 3, 4]}, voters: [1, 2, 3], load: {duration: 100s, rate: 1, record-bytes: 1500, backoff: 500ms},
 topics: {t: {replicas: [[1, 2, 3], [2, 3, 1], [3, 1, 2]], min.insync.replicas: 2},
-  u: {replicas: [[3, 1, 2]], min.insync.replicas: 1, unclean.leader.election.enable: true}},
-events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, nodes: [1], peers: [2], for: 45s}]}`)
-	for _, p := range decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Partitions {
-		if p.Lost > 0 {
-			t.Errorf("%s has lost %d records", p.Topic, p.Lost)
+  u: {replicas: [[3, 4]], min.insync.replicas: 1, unclean.leader.election.enable: true}},
+events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, nodes: [1], peers: [2], for: 60s}`+followerFault+"]}")
+		for _, p := range decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Partitions {
+			if p.Lost > 0 {
+				t.Errorf("%s has lost %d records", p.Topic, p.Lost)
+			}
 		}
 	}
+}
+
+// In 327, a handover is repeated just after an abandoned one. In 519, large packets pass again while none is waiting.
+func TestSequencesThatHaveFailed(t *testing.T) {
+	longtest.Skip(t)
+	requireOutput(t, 0, "0 failed", "incidents", "sequence/327", "sequence/519")
 }
 
 // Node 3 votes, but cannot register until the session of the dead node 2 has expired.

@@ -16,7 +16,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
-	"github.com/pawlbroker/pawl/storage"
 )
 
 // ResumeWithin is the time after the last event in which clients resume at the default timeouts: two recovery waits,
@@ -52,7 +51,9 @@ const (
 	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
 	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
-	fullLeader    StallReason = "under quorum commit, its leader has no space for the metadata of a handover"
+	staleLeader   StallReason = "its leader sends heartbeats, but cannot receive or has no space for the metadata"
+	staleBroker   StallReason = "a broker that is cut from the controller keeps the client, because it still serves another partition"
+	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start a handover"
 	endedEarly    StallReason = "the load ended before it had to resume"
 )
 
@@ -64,7 +65,8 @@ func (r *run) findStalls() (stalls []Stall) {
 		}
 		p := s.partition.Partition
 		stall := Stall{Subject: p.String(), Reason: r.stallReason(p)}
-		if min(waited, r.sinceLastChange()) >= reportWithin {
+		servesOthers := stall.Reason == staleBroker
+		if !servesOthers && min(waited, r.sinceLastChange()) >= reportWithin {
 			stall.HiddenFrom = r.hiddenFrom(p)
 		}
 		stalls = append(stalls, stall)
@@ -123,48 +125,6 @@ func (r *run) stallReason(name history.Partition) StallReason {
 		return cmp.Or(r.knownLimit(p), endedEarly)
 	}
 	return r.knownLimit(p)
-}
-
-// knownLimit recognizes the cases of docs/simulation/sequences.md in which enough healthy nodes do not resume.
-func (r *run) knownLimit(p *metadata.Partition) StallReason {
-	isCutOff := func(node metadata.NodeID) bool {
-		return node != metadata.NoNode && r.hasLasting(node, scenariofile.Action.OnLinks)
-	}
-	isUnheard := func(node metadata.NodeID) bool {
-		return r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
-	}
-	isFill := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk }
-	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
-	switch {
-	case isCutOff(r.ControllerID()) && slices.ContainsFunc(p.Replicas, isUnheard):
-		return unheardBroker
-	case p.Quorum.HandingOver() && r.hasLasting(p.Quorum.Leader, isFill):
-		return fullLeader
-	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
-		return keepsRecords
-	case hasHandedOver && len(p.Restarted) > 0:
-		return reelected
-	case hasHandedOver && !r.isBypassed(p.Leader):
-		return noEvidence
-	}
-	return ""
-}
-
-// isBypassed reports whether other brokers replicate one of a node's partitions without it.
-func (r *run) isBypassed(node metadata.NodeID) bool {
-	return slices.ContainsFunc(slices.Collect(r.Check.Newest().PartitionsOf(node)), func(p *metadata.Partition) bool {
-		return len(p.ISR) > 1 && !slices.Contains(p.ISR, node)
-	})
-}
-
-// holdsOnlyCopy reports whether a node leads a partition with acknowledged records that its successor would lack.
-func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
-	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
-		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
-		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
-		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
-		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) == 1)
-	})
 }
 
 // hiddenFrom requires that every healthy node reports a problem that affects clients, and that one of Kafka's usual

@@ -1,0 +1,84 @@
+package measure
+
+import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/storage"
+)
+
+// knownLimit recognizes the cases of docs/simulation/sequences.md in which enough healthy nodes do not resume.
+func (r *run) knownLimit(p *metadata.Partition) StallReason {
+	isCutOff := func(node metadata.NodeID) bool {
+		return node != metadata.NoNode && r.hasLasting(node, scenariofile.Action.OnLinks)
+	}
+	isUnheard := func(node metadata.NodeID) bool {
+		return r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
+	}
+	misleadsClients := func(m *cluster.Machine) bool { return isCutOff(m.NodeID()) && m.Node != nil && servesBeside(m, p) }
+	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
+	switch {
+	case isCutOff(r.ControllerID()) && slices.ContainsFunc(p.Replicas, isUnheard):
+		return unheardBroker
+	case r.isStale(p.Leader) || p.Quorum.HandingOver() && r.isStale(p.Quorum.Leader):
+		return staleLeader
+	case slices.ContainsFunc(r.Machines, misleadsClients):
+		return staleBroker
+	case isCutOff(p.Leader) && isUnloaded(r.Machine(p.Leader), p):
+		return unloaded
+	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
+		return keepsRecords
+	case hasHandedOver && len(p.Restarted) > 0:
+		return reelected
+	case hasHandedOver && !r.isBypassed(p.Leader):
+		return noEvidence
+	}
+	return ""
+}
+
+// isStale reports whether a fault that lets heartbeats pass has kept the latest metadata from a running node.
+func (r *run) isStale(node metadata.NodeID) bool {
+	passesHeartbeats := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk || a == scenariofile.DropLarge }
+	if node == metadata.NoNode || r.Machine(node).Node == nil || !r.hasLasting(node, passesHeartbeats) {
+		return false
+	}
+	return r.Machine(node).Node.Image().Offset() < r.Check.Newest().Offset()
+}
+
+// servesBeside reports whether a node names a former leader of p, while it serves another partition of that topic alone.
+func servesBeside(m *cluster.Machine, p *metadata.Partition) bool {
+	known, ok := m.Node.Image().Partition(p.Topic, p.Index)
+	leadsAlone := func(other *metadata.Partition) bool {
+		return other.Leader == m.NodeID() && len(other.ISR)+len(other.ELR) == 1
+	}
+	return ok && known.Leader != p.Leader && slices.ContainsFunc(slices.Collect(m.Node.Image().Partitions(p.Topic)), leadsAlone)
+}
+
+// isUnloaded reports whether the leader of an internal partition has inherited uncommitted records.
+func isUnloaded(m *cluster.Machine, p *metadata.Partition) bool {
+	if m.Node == nil {
+		return false
+	}
+	topic, _ := m.Node.Image().TopicByID(p.Topic)
+	status, _ := m.Node.Table().Glance(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	return metadata.IsInternal(topic.Name) && p.LeaderEpoch > 0 && len(p.ISR) == 1 && status.HighWatermark < status.LogEnd
+}
+
+// isBypassed reports whether other brokers replicate one of a node's partitions without it.
+func (r *run) isBypassed(node metadata.NodeID) bool {
+	return slices.ContainsFunc(slices.Collect(r.Check.Newest().PartitionsOf(node)), func(p *metadata.Partition) bool {
+		return len(p.ISR) > 1 && !slices.Contains(p.ISR, node)
+	})
+}
+
+// holdsOnlyCopy reports whether a node leads a partition with acknowledged records that its successor would lack.
+func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
+	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
+		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
+		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
+		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
+		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) == 1)
+	})
+}
