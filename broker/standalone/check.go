@@ -15,14 +15,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/tcp"
-	"github.com/pawlbroker/pawl/internal/nodecheck"
 )
 
-func init() { nodecheck.Settings, nodecheck.Peers = checkSettings, checkPeers }
+// ErrClusterID is an error of CheckPeers.
+var ErrClusterID = errors.New("the cluster id differs")
 
-// checkSettings takes the steps of Start that need no data directory, on listeners that are never bound.
-func checkSettings(config any, log *slog.Logger) (*security.Node, error) {
-	cfg := config.(Config)
+// Check returns the error with which Start would reject a configuration, or else the node's security settings. It opens
+// no port and no data directory.
+func Check(cfg Config, log *slog.Logger) (*security.Node, error) {
 	if _, err := cfg.checkJournalDir(); err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func (l unboundListener) Addr() net.Addr          { return l.addr }
 func (unboundListener) Accept() (net.Conn, error) { return nil, net.ErrClosed }
 func (unboundListener) Close() error              { return nil }
 
-func checkPeers(ctx context.Context, config any) (rejection error) {
-	cfg := config.(Config)
+// CheckPeers returns an error if some voters respond, but none would admit the node with an empty data directory.
+func CheckPeers(ctx context.Context, cfg Config) (rejection error) {
 	node, err := cfg.loadSecurity(nil, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func checkPeers(ctx context.Context, config any) (rejection error) {
 		if id == "" || hello.ClusterID == id || hello.ClusterID == cfg.ProposedClusterID {
 			return nil
 		}
-		rejection = fmt.Errorf("%w; set cluster.id to %s", nodecheck.ErrClusterID, hello.ClusterID)
+		rejection = fmt.Errorf("%w; set cluster.id to %s", ErrClusterID, hello.ClusterID)
 	}
 	return rejection
 }

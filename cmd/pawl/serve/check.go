@@ -6,13 +6,13 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/nodecheck"
 )
 
 // check is `pawl serve --check`.
 func check(opts options, out io.Writer, log *slog.Logger) error {
-	security, err := nodecheck.Settings(opts.broker, log)
+	security, err := standalone.Check(opts.broker, log)
 	if err == nil && opts.httpAddr+opts.registryAddr+opts.proxyAddr != "" {
 		bySASL, byCertificate := security.HTTPLogins()
 		if canLogIn := bySASL || byCertificate && opts.admin.TLS; opts.admin.RequireLogin && !canLogIn {

@@ -13,7 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
-	"github.com/pawlbroker/pawl/internal/nodecheck"
 )
 
 const imageConfigFlag = "--config=/etc/pawl/server.properties"
@@ -102,8 +101,8 @@ func (s *step) checkRollout(ctx context.Context, cfg standalone.Config) error {
 	case from != 0 && to != 0 && from != to:
 		return errors.New("the external port changes, which stalls external clients until all pods have restarted; stop those clients first")
 	}
-	err := nodecheck.Peers(ctx, cfg)
-	if hasPeers := highest > 0; err != nil && (hasPeers || errors.Is(err, nodecheck.ErrClusterID)) {
+	err := standalone.CheckPeers(ctx, cfg)
+	if hasPeers := highest > 0; err != nil && (hasPeers || errors.Is(err, standalone.ErrClusterID)) {
 		return fmt.Errorf("a new pod could not join the running nodes: %w", err)
 	}
 	return nil
