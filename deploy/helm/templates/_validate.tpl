@@ -130,7 +130,7 @@ Under helm template, lookup finds nothing. */}}
     {{- end }}
   {{- end }}
 
-  {{- include "pawl.validateClaims" (dict "set" . "claims" (include "pawl.claims" $ | fromYaml) "grows" $hooks.growVolumes) }}
+  {{- include "pawl.validateClaims" (dict "set" . "target" (include "pawl.release" $ | fromYaml) "grows" $hooks.growVolumes) }}
 
   {{- $rolls := eq (default .spec.updateStrategy.type $.Values.updateStrategy) "RollingUpdate" }}
   {{- $changes := ne (dig "annotations" "pawl/rollout" "" .metadata) (include "pawl.rollout" $) }}
@@ -175,13 +175,15 @@ is stuck at the highest pod, or most voters are not running, because it may be t
 {{- if and $rejection (not $isStuck) (le (mul 2 $votersDown) (int .voters)) }}{{ fail $rejection }}{{ end }}
 {{- end }}
 
-{{/* Explains a change of size, which Kubernetes would reject in a StatefulSet. */}}
+{{/* Explains a change of the claim templates, which Kubernetes would reject only after Helm has recorded it in the ConfigMap. */}}
 {{- define "pawl.validateClaims" -}}
 {{- $set := .set.metadata }}
 {{- $steps := list }}
+{{- $classes := dict }}
 {{- range $claim := .set.spec.volumeClaimTemplates }}
+  {{- $_ := set $classes .metadata.name (.spec.storageClassName | default "") }}
   {{- $from := .spec.resources.requests.storage }}
-  {{- $to := get $.claims .metadata.name | default $from }}
+  {{- $to := get $.target.claims .metadata.name | default $from }}
   {{- $added := subf (include "pawl.number" $to) (include "pawl.number" $from) }}
   {{- if lt $added 0.0 }}
     {{- fail (printf "storage: the %s volumes cannot shrink from %s to %s" .metadata.name $from $to) }}
@@ -190,6 +192,9 @@ is stuck at the highest pod, or most voters are not running, because it may be t
     {{- range until (int $.set.spec.replicas) }}{{ $names = append $names (printf "%s-%s-%d" $claim.metadata.name $set.name .) }}{{ end }}
     {{- $steps = append $steps (printf `kubectl patch pvc %s -n %s -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` (join " " $names) $set.namespace $to) }}
   {{- end }}
+{{- end }}
+{{- if and (not $steps) (not (deepEqual $classes .target.classes)) }}
+  {{- fail (printf "storage: the claims and their classes cannot change from %s to %s in a StatefulSet; for the journal volume, see docs/operations/kubernetes.md" (toJson $classes) (toJson .target.classes)) }}
 {{- end }}
 {{- if and $steps (not .grows) }}
   {{- $steps = append $steps (printf "kubectl delete statefulset %s -n %s --cascade=orphan" $set.name $set.namespace) }}

@@ -89,7 +89,7 @@ func (sh shell) command(t *testing.T, script string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	cmd.Dir = sh.dir
 	path := strings.Join([]string{filepath.Dir(*helmPath), os.Getenv("PATH")}, ":")
-	cmd.Env = []string{"HOME=" + sh.dir, "KUBECONFIG=" + sh.dir + "/kubeconfig", "PATH=" + path}
+	cmd.Env = []string{"HOME=" + sh.dir, "KUBECONFIG=" + sh.dir + "/kubeconfig", "PATH=" + path, "HELM_MAX_HISTORY=0"}
 	return cmd
 }
 

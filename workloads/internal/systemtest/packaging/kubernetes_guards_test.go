@@ -93,6 +93,41 @@ func TestKubernetesRollback(t *testing.T) {
 	verify()
 }
 
+func TestKubernetesClaimRollback(t *testing.T) {
+	r := newRelease(t)
+	const retention = ` --set 'config.log\.retention\.hours'=`
+	wantRetention := func(hours string) {
+		t.Helper()
+		wantContains(t, r.run(t, "helm get values pawl"), "log.retention.hours: "+hours+"\n")
+	}
+	r.install(t, quick+"--set replicas=1,voters=1"+retention+"1")
+	r.roll(t, helmUpgrade+"--set hooks.growVolumes=true,storage.size=11Gi"+retention+"168")
+	message := r.wantRejectedRollback(t, "other volume claims")
+	r.run(t, helmUpgrade+"--set hooks.growVolumes=false")
+	wantRetention("168")
+
+	t.Log("A rollback that has failed without the check is undone, with or without hooks.")
+	for _, undo := range []string{r.example(t, "helm history"), "helm rollback pawl 3"} {
+		r.wantFailure(t, "helm rollback pawl 1 --no-hooks", "Forbidden")
+		r.run(t, undo)
+		r.run(t, helmUpgrade+"--no-hooks")
+		wantRetention("168")
+	}
+
+	t.Log("An upgrade restores the old values.")
+	r.roll(t, strings.TrimSpace(r.example(t, "helm get values"))+advice(t, message, `( --set storage[^;]+)`))
+	wantRetention("1")
+
+	t.Log("The claims may change whenever the StatefulSet is created again.")
+	const grow, addJournal = helmUpgrade + "--set storage.size=12Gi", helmUpgrade + "--set storage.journal.size=8Gi"
+	r.run(t, advice(t, r.wantFailure(t, grow, "to grow the volumes"), "restart no pod: (.*)")+"\n"+grow)
+	r.roll(t, "helm rollback pawl 2")
+	r.wantFailure(t, addJournal, "cannot change")
+	r.run(t, stopCluster)
+	// DNS may still have the pod's address.
+	r.await(t, "helm rollback pawl 1 || "+r.example(t, "pending-rollback"), "Rollback was a success")
+}
+
 func TestKubernetesRendered(t *testing.T) {
 	r := newRelease(t)
 	r.roll(t, r.sync(t, quick+"--set replicas=4"))
