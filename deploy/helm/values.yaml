@@ -73,7 +73,7 @@ tls:
 
 sasl:
   # Secret whose key password is the initial password of the super user admin, and the one that commands in the pods use.
-  # Enables SCRAM-SHA-512 and ACLs.
+  # Enables SCRAM-SHA-512 and ACLs. Needs tls.secret.
   secret: ""
 
 # The schema registry on port 8081 of the Service, and the HTTP proxy on port 8082.

@@ -104,7 +104,7 @@ spec:
 {{- end }}
 
 {{- $release := merge (include "pawl.release" $root | fromYaml) (dict "files" $files "env" $variables "scale" $hooks.scale
-      "grow" $hooks.growVolumes "rollback" (eq .events "pre-rollback")
+      "grow" $hooks.growVolumes "rollback" (eq .events "pre-rollback") "adminSecret" $root.Values.sasl.secret
       "force" (eq (int $root.Values.forceRevision) $root.Release.Revision) "nextRevision" (ternary (add1 $root.Release.Revision) 1 $root.Release.IsUpgrade)) }}
 {{- $unlock := printf "kubectl delete secret -n %s -l owner=helm,name=%s,status=pending-rollback" $root.Release.Namespace $root.Release.Name }}
 {{- $_ := set $release "afterFailure" (print "; if this was a rollback, unlock Helm with: " $unlock) }}

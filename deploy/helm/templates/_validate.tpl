@@ -126,7 +126,7 @@ Under helm template, lookup finds nothing. */}}
 
   {{- range untilStep (int $.Values.replicas) (int .spec.replicas) 1 }}
     {{- if not (or $hooks.scale (has (toString .) (toStrings $.Values.drained))) }}
-      {{- fail (printf "replicas (%v) removes node %d; set hooks.scale=true, or run pawl cluster drain %d, then list the node in drained" $.Values.replicas . .) }}
+      {{- fail (printf "replicas (%v) removes node %d; set hooks.scale=true, or run pawl cluster drain %d, then list the node in drained, and once its pod is gone, run pawl cluster unregister %d" $.Values.replicas . . .) }}
     {{- end }}
   {{- end }}
 

@@ -31,6 +31,7 @@ type release struct {
 	Claims        map[string]string // sizes, by the name of the claim template
 	Files, Env    map[string]string // the references that the pods require, by file pattern and by variable
 	SettleSeconds int
+	AdminSecret   string // the name of the Secret with the password of admin, if any
 	AfterFailure  string // advice that ends every error
 }
 

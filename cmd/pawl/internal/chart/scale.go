@@ -30,6 +30,9 @@ func (s *step) nodes(ctx context.Context) (nodes []node, err error) {
 	}
 	var plan wire.BalancePlan
 	if err := cmp.Or(query("cluster nodes", &nodes), query("cluster rebalance --status", &plan)); err != nil {
+		if s.AdminSecret != "" {
+			err = fmt.Errorf("%w; if the login was rejected, put the current password of admin in Secret %s, without a final newline", err, s.AdminSecret)
+		}
 		return nil, err
 	}
 	for _, load := range plan.Nodes {
@@ -62,7 +65,8 @@ func (s *step) nodesToDrain(ctx context.Context) (ids string, err error) {
 		replicas += n.Replicas
 	}
 	if replicas > 0 && !s.Scale {
-		return "", fmt.Errorf("replicas=%d removes nodes that still hold partitions; first run pawl cluster drain%s", s.Replicas, ids)
+		return "", fmt.Errorf("replicas=%d removes nodes that still hold partitions; first run pawl cluster drain%s, "+
+			"and once their pods are gone, pawl cluster unregister for each", s.Replicas, ids)
 	}
 	return ids, nil
 }

@@ -75,6 +75,10 @@ func TestKubernetesRollback(t *testing.T) {
 	kept()
 	r.run(t, inPod+advice(t, message, `first run pawl ([a-z 0-9]+)`))
 	r.roll(t, "helm rollback pawl 1")
+	for _, id := range []string{"3", "4"} {
+		r.await(t, inPod+advice(t, message, `pawl ([a-z ]+)for each`)+id, "unregistered node "+id)
+	}
+	r.await(t, inPod+"cluster health", "healthy: 3 nodes")
 
 	t.Log("A pod that is down holds up an update, unless that is forced.")
 	restore := r.strand(t, "pawl-0")
@@ -160,6 +164,21 @@ func TestKubernetesFirstSync(t *testing.T) {
 		kubectl get $secret -o yaml | grep -vE 'uid:|resourceVersion:' > deploy/helm/templates/${secret#*/}.yaml; kubectl delete $secret; done`)
 	r.roll(t, r.sync(t, quick+secured+"--set hooks.scale=true,hooks.growVolumes=true"))
 	r.startLedger(t)()
+}
+
+func TestKubernetesStalePassword(t *testing.T) {
+	r := newRelease(t)
+	r.createSecrets(t)
+	r.install(t, quick+secured+"--set replicas=1,voters=1")
+	r.run(t, "echo other | "+inPod+"user update admin")
+	upgrade := r.command(t, "exec "+helmUpgrade+"--set hooks.scale=true,podLabels.fix=urgent")
+	check(t, upgrade.Start())
+	r.await(t, "kubectl logs -l pawl/job-of=pawl", "waiting: .* Secret pawl-admin")
+	r.await(t, "kubectl get pods -l fix=urgent", "pawl-0")
+	check(t, upgrade.Process.Kill())
+	upgrade.Wait() // reports the signal
+	r.run(t, "helm uninstall pawl;"+r.example(t, "delete jobs"))
+	r.await(t, "kubectl get jobs,pods", "No resources")
 }
 
 func TestKubernetesSidecar(t *testing.T) {

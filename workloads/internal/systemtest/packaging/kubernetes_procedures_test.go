@@ -82,7 +82,7 @@ func TestKubernetesRecovery(t *testing.T) {
 	r.run(t, helmUpgrade+"--set hooks.scale=true")
 	r.run(t, "kubectl delete pvc/data-pawl-1 pvc/data-pawl-2 pod/pawl-1 pod/pawl-2")
 	r.await(t, inPod+"cluster health", "recover quorum")
-	r.roll(t, r.example(t, "hold="))
+	r.roll(t, r.example(t, "hold=")+r.example(t, "--yes"))
 	r.await(t, consumeGreeting, "^hello")
 	verify()
 }
