@@ -18,13 +18,14 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
 	}
 	misleadsClients := func(m *cluster.Machine) bool { return isCutOff(m.NodeID()) && m.Node != nil && servesBeside(m, p) }
+	isWritable := p.Leader != metadata.NoNode && len(p.ISR) >= r.Check.Newest().EffectiveMinISR(p)
 	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
 	switch {
 	case isCutOff(r.ControllerID()) && slices.ContainsFunc(p.Replicas, isUnheard):
 		return unheardBroker
 	case r.isStale(p.Leader) || p.Quorum.HandingOver() && r.isStale(p.Quorum.Leader):
 		return staleLeader
-	case slices.ContainsFunc(r.Machines, misleadsClients):
+	case isWritable && slices.ContainsFunc(r.Machines, misleadsClients):
 		return staleBroker
 	case isCutOff(p.Leader) && isUnloaded(r.Machine(p.Leader), p):
 		return unloaded
@@ -38,10 +39,10 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 	return ""
 }
 
-// isStale reports whether a fault that lets heartbeats pass has kept the latest metadata from a running node.
+// isStale reports whether a full disk has kept the latest metadata from a running node.
 func (r *run) isStale(node metadata.NodeID) bool {
-	passesHeartbeats := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk || a == scenariofile.DropLarge }
-	if node == metadata.NoNode || r.Machine(node).Node == nil || !r.hasLasting(node, passesHeartbeats) {
+	isFill := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk }
+	if node == metadata.NoNode || r.Machine(node).Node == nil || !r.hasLasting(node, isFill) {
 		return false
 	}
 	return r.Machine(node).Node.Image().Offset() < r.Check.Newest().Offset()

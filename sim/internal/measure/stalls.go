@@ -51,7 +51,7 @@ const (
 	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
 	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
-	staleLeader   StallReason = "its leader sends heartbeats, but cannot receive or has no space for the metadata"
+	staleLeader   StallReason = "its leader sends heartbeats, but has no space for the metadata"
 	staleBroker   StallReason = "a broker that is cut from the controller keeps the client, because it still serves another partition"
 	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start a handover"
 	endedEarly    StallReason = "the load ended before it had to resume"
