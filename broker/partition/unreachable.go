@@ -126,6 +126,11 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 // wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag. The
 // first handover is a failover, for which a topic may allow an unclean election. A repeated one can come at any later time.
 func (r *reachability) wouldLoseOldRecords(p *local.Partition, repeats bool, now clock.Instant) bool {
+	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
+	risksUnclean := repeats && p.Topic.Config.UncleanLeaderAllowed
+	if !hasUncommitted && !risksUnclean {
+		return false
+	}
 	var all, successors []replica.FollowerStatus
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {
 		all = append(all, f)
@@ -133,10 +138,9 @@ func (r *reachability) wouldLoseOldRecords(p *local.Partition, repeats bool, now
 			successors = append(successors, f)
 		}
 	})
-	if repeats && len(successors) == 0 && p.Topic.Config.UncleanLeaderAllowed {
+	if risksUnclean && len(successors) == 0 {
 		successors = all // one that is down may return during the handover
 	}
-	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
 	return slices.ContainsFunc(successors, func(f replica.FollowerStatus) bool {
 		lacksCommitted := !f.MayLead && f.Durable < p.Replica.HighWatermark()
 		return (hasUncommitted || lacksCommitted) && now >= f.CaughtUpAt.Add(r.Node.MaxLag)
