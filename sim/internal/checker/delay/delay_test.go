@@ -453,3 +453,37 @@ func TestLostRaftMessagesExcuseNoCommit(t *testing.T) {
 		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
 	}
 }
+
+func TestDroppedLargePacketsExcuseAWaitOnlyBriefly(t *testing.T) {
+	f := newFixture(t)
+	f.RunFor(time.Second)
+	isr := f.partition().ISR
+	from, to := f.Machine(isr[0]).Host(), f.Machine(isr[1]).Host()
+	f.Net.DropLargePackets(from, to)
+	f.Net.PassLargePackets(from, to)
+	if f.nodesQuiet(isr...) <= f.now() {
+		t.Error("the link is quiet as soon as its fault ends")
+	}
+	f.RunFor(faultRecovery)
+	f.dropsProgress = true
+	f.RunFor(time.Second)
+	if v := f.Check.First(); v == nil || v.Check != checkAvailable {
+		t.Errorf("got %v, want a violation of %q", v, checkAvailable)
+	}
+}
+
+// Beside a dead voter, the two others renew their pledges.
+func TestPledgeThatIgnoresNoVoterExcusesNoHeartbeat(t *testing.T) {
+	f := newFixture(t)
+	f.Net.Heal()
+	f.follower.HeldDown = true
+	f.follower.Kill()
+	if f.RunFor(10 * time.Second); f.Ended() {
+		t.Fatal(f.Check.First())
+	}
+	f.beginRequest(f.Controller(), &broker.Request{Request: wire.Request{Body: &kmsg.BrokerHeartbeatRequest{}}})
+	f.RunFor(time.Second)
+	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
+		t.Errorf("got %v for a heartbeat without a response", v)
+	}
+}
