@@ -71,3 +71,16 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		c.Require(got == want, "%v beside %v elects %d, want %d", eligible, other, got, want)
 	}, "extension", "later fork")
 }
+
+type allInContact struct{ Quorum }
+
+func (allInContact) InContact(metadata.NodeID) bool { return true }
+
+// A restarted broker cannot register until the sessions of the dead ones have expired.
+func TestGraceOfARunningReplicaOutlastsASession(t *testing.T) {
+	session := time.Duration(metadata.BrokerConfig{}.Int("broker.session.timeout.ms")) * time.Millisecond
+	grace := new(Reports).grace(metadata.Image{}, &metadata.Partition{}, []metadata.NodeID{1}, allInContact{})
+	if grace <= session {
+		t.Errorf("the grace period is %v, and the default session timeout %v", grace, session)
+	}
+}
