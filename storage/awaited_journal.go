@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -147,10 +148,10 @@ func (a *awaitedJournal) isAwaitedBy(id LogID) bool {
 func (a *awaitedJournal) hasReturned() (bool, error) {
 	noLog := func(LogID) bool { return false }
 	_, err := a.replay(noLog)
-	if isDiskError(err) { // only an error that persists counts
+	if errors.Is(err, syscall.EIO) { // only an error that persists counts
 		_, err = a.replay(noLog)
 	}
-	if isDamageError(err) || isDiskError(err) || errors.Is(err, fs.ErrNotExist) {
+	if isDamageError(err) || errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return err == nil, err

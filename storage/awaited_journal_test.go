@@ -261,6 +261,17 @@ func (s *site) changeLog(c *statetest.Case, id storage.LogID, mayBeUnsynced bool
 }
 
 // A late mount must give the logs of a punctual one, except for those that have changed in between.
+// startWithFault starts a node beside a power cut or a read error, and crashes it.
+func (s *site) startWithFault(c *statetest.Case) {
+	if c.OneIn(2) {
+		s.disks[dataPath].CutPowerAt(c.Int64N(400), c.Uint64())
+	} else {
+		s.disks[statetest.Pick(c, dataPath, "/a")].FailRead(1 + c.Int64N(statetest.Pick[int64](c, 1, 10, 100)))
+	}
+	_, _, _ = storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
+	s.crash()
+}
+
 func TestGeneratedLateJournalVolumes(t *testing.T) {
 	statetest.Check(t, 3, func(c *statetest.Case) {
 		s := newSite(t, c.Uint64(), "/a")
@@ -301,16 +312,23 @@ func TestGeneratedLateJournalVolumes(t *testing.T) {
 			must(t, s.store.Close(nil))
 		}
 		s.crash()
-		s.restore("/a", crashed["/a"])
-		if c.OneIn(2) {
-			s.disks[dataPath].CutPowerAt(c.Int64N(400), c.Uint64())
-			_, _, _ = storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
+		if c.OneIn(4) {
+			c.Reached("unreadable volume", true)
+			s.restore("/a", crashed["/a"])
+			for name := range crashed["/a"] {
+				s.disks["/a"].BreakSector(name, 0)
+			}
+			c.Require(s.startNode().SalvageDir == journaldir.AwaitedDir, "the node has given up an unreadable journal")
 			s.crash()
+		}
+		s.restore("/a", crashed["/a"])
+		for range c.IntN(3) {
+			s.startWithFault(c)
 		}
 		got := readLogs(c, s.startNode())
 		c.Require(len(got) == len(want), "%d logs, want %d", len(got), len(want))
 		for id, w := range want {
 			c.Require(got[id] == w, "log %s is [%d, %d), want the records [%d, %d)", id, got[id].Start, got[id].End, w.Start, w.End)
 		}
-	}, "lost unsynced tail", "log without files", "changed log", "hole", "short log")
+	}, "lost unsynced tail", "log without files", "changed log", "hole", "short log", "unreadable volume")
 }

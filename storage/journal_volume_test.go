@@ -428,3 +428,21 @@ func TestFullJournalVolumeRejectsAppends(t *testing.T) {
 	s.crash()
 	s.start(dataPath, "/a")
 }
+
+// A journal that is a symbolic link to a volume also lists the journals that other directories have moved there.
+func TestJournalMoveLeavesOtherFilesAlone(t *testing.T) {
+	s := newSite(t, 1, "")
+	s.kill()
+	files, others := s.disks[dataPath].Contents(), []string{"journal/notes.txt", "journal/node1.c.e.00.journal/0.journal"}
+	for _, name := range others {
+		files[name] = []byte(name)
+	}
+	s.restore(dataPath, files)
+	s.start(dataPath, "/a")
+	kept := slices.Collect(maps.Values(s.disks[dataPath].Contents()))
+	for _, name := range others {
+		if !slices.ContainsFunc(kept, func(content []byte) bool { return string(content) == name }) {
+			t.Errorf("the data directory has lost %s", name)
+		}
+	}
+}
