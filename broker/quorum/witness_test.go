@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -111,6 +112,75 @@ func TestVoterThatReturnsAsPledgesBeginEndsThem(t *testing.T) {
 		leader.restore(leader.disk)
 		if w.advance(4 * time.Second); w.leader() == nil {
 			t.Errorf("no failover after the third voter was away for %v", away)
+		}
+	}
+}
+
+func TestMalformedPledgesAreRejected(t *testing.T) {
+	for name, corrupt := range map[string]func(*pledge){
+		"nothing":           func(*pledge) {},
+		"its stamp":         func(p *pledge) { p.sent.at = -1 },
+		"the echoed stamp":  func(p *pledge) { p.seen.at = -1 },
+		"its length":        func(p *pledge) { p.length = -1 },
+		"the absent member": func(p *pledge) { p.absent = 0 },
+	} {
+		p := pledge{sent: stamp{2, 5}, seen: stamp{4, 3}, length: time.Second, absent: raftID(2, 1)}
+		corrupt(&p)
+		m, err := UnmarshalMessage(Message{From: 1, control: &controlMessage{kind: msgPledge, id: raftID(1, 1), pledge: p}}.Marshal())
+		if (err == nil) != (name == "nothing") {
+			t.Errorf("with %s corrupt, the error is %v", name, err)
+		}
+		if err == nil && !strings.HasSuffix(m.String(), "pledge") {
+			t.Errorf("a pledge prints as %q", m)
+		}
+	}
+}
+
+func TestResponseVouchesOnlyWithItsFlagSet(t *testing.T) {
+	list := examples(t)
+	plain := list[slices.IndexFunc(list, func(m Message) bool { return m.control != nil && m.control.response != nil })].Marshal()
+	for flag, want := range map[byte]bool{0: false, 1: true} {
+		m, err := UnmarshalMessage(append(slices.Clip(plain), flag))
+		if err != nil || m.control.response.vouches != want {
+			t.Errorf("the flag %d gives %+v, %v", flag, m.control, err)
+		}
+	}
+}
+
+// A lease that counted from such a stamp would outlast its giver's.
+func TestPledgeThatEchoesAnUnsentStampIsNotHeld(t *testing.T) {
+	w, giver, holder, _, _ := pledgedWorld(t, time.Minute, false)
+	p, before := giver.q.witness.given.next, holder.q.witness.held
+	p.sent = stamp{giver.q.self.session.nonce, giver.q.witness.lastSent + 1}
+	p.seen.at = holder.q.witness.lastSent.Add(time.Hour)
+	control := &controlMessage{kind: msgPledge, id: giver.q.self.id, pledge: p}
+	w.deliver(Message{From: giver.id, To: holder.id, quorum: giver.q.self.members.quorum, control: control}.Marshal())
+	if holder.q.witness.lastReceived != p.sent {
+		t.Fatal("the pledge has not arrived")
+	}
+	if held := holder.q.witness.held; held != before {
+		t.Errorf("the lease has changed from %+v to %+v", before, held)
+	}
+}
+
+func TestOnlyAMemberHasWaitedBesideAnAbsentVoter(t *testing.T) {
+	const stranger = 9
+	w := calmWorld(t, plan{voters: 3, recovery: true, wait: time.Minute})
+	running := w.leader()
+	restarted, absent := w.others(running)[0], w.others(running)[1]
+	absent.cut = true
+	restarted.restore(restarted.disk)
+	w.start(restarted)
+	w.advance(20 * time.Second)
+	if waited := running.q.WaitedBeside(restarted.id, absent.id, 0); waited < 10*time.Second || waited > 20*time.Second {
+		t.Errorf("the restarted voter has waited for %v", waited)
+	}
+	if waited := running.q.WaitedBeside(stranger, absent.id, 0); waited != 0 {
+		t.Errorf("an unknown node has waited for %v", waited)
+	}
+	for node, want := range map[NodeID]bool{restarted.id: true, absent.id: false, stranger: false} {
+		if running.q.InContact(node) != want {
+			t.Errorf("node %d in contact: want %t", node, want)
 		}
 	}
 }

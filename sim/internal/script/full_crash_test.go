@@ -296,3 +296,24 @@ func TestVotersWaitPassesOverNoRunningReplica(t *testing.T) {
 		}
 	}
 }
+
+// An operator adds a former replica in order to elect it.
+func TestReplicaThatIsAddedAgainKeepsItsTail(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.restartOneOfTwo()
+		e.RunFor(recoveryWait)
+		e.start(3)
+		reassign := func(replicas ...node) {
+			req := reassignment(replicas...)
+			req.AllowReplicationFactorChange = true
+			e.request(1, req)
+		}
+		e.RunFor(2 * time.Second)
+		reassign(2)
+		e.await("the diverged replica is removed", func() bool { return e.replica(3).Removed })
+		e.configure(topic, "min.insync.replicas", "1")
+		reassign(2, 3)
+		e.never(5*time.Second, "the added replica rejoins", func() bool { return e.inSync(3) })
+		e.requireEqual("the added replica's log end", e.replica(3).LogEnd, 2)
+	})
+}

@@ -10,6 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // loseJournalOfLastReplica leaves node 2 as the only eligible replica, with an offline log. Node 3 is intact.
@@ -70,5 +72,24 @@ func TestUncleanElectionDoesNotOutrunARepair(t *testing.T) {
 		e.start(3)
 		e.RunFor(10 * time.Second)
 		e.requireEqual("the follower's log end", e.replica(3).LogEnd, 2)
+	})
+}
+
+func TestAcceptedLossEndsTheWaitForAJournal(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.loseJournalOfLastReplica()
+		e.kill(2)
+		disk := simdisk.New().Restore(e.Machine(2).Disk.Contents())
+		plan, err := storage.PlanSalvage(disk, storage.DefaultConfig(), nil)
+		e.require(err == nil, "planning the salvage: %v", err)
+		err = plan.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }})
+		e.require(err == nil, "accepting the loss: %v", err)
+		e.Machine(2).ReplaceFiles(0, disk.Contents())
+		e.start(2)
+		e.await("the replica no longer counts as complete", func() bool { return !slices.Contains(e.partition().ELR, 2) })
+		e.Check.AllowUncleanElection(firstPartition)
+		e.retry(producer.UncleanElection(firstPartition, metadata.NoNode))
+		e.await("the intact replica leads", func() bool { return e.partition().Leader == 3 })
+		e.Machine(2).Heal()
 	})
 }

@@ -52,12 +52,20 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		last, parity := slices.Max(common), record.LeaderEpoch(c.IntN(2))
 		eligible, other := extend(common, last+parity), extend(common, last+1-parity)
 		var reports Reports
-		reports.Put(1, 1, describe(p, eligible, 0, wait))
+		eligibleLogs, deletedBelow := describe(p, eligible, 0, wait), record.Offset(c.IntN(4)/3)
+		for i := range eligibleLogs {
+			eligibleLogs[i].Start = deletedBelow
+		}
+		reports.Put(1, 1, eligibleLogs)
 		c.Require(len(reports.ReadyElections(image, 1, wait)) == 0, "the election does not wait for a running replica's report")
-		reports.Put(2, 2, describe(p, other, c.IntN(len(common)+1), 0))
+		// The log of another partition, which does extend node 1's, may come first.
+		neighbour := describe(&metadata.Partition{Topic: metadata.TopicID{2}}, eligible[:len(eligible)*c.IntN(2)], 0, 0)
+		reports.Put(2, 2, append(neighbour, describe(p, other, c.IntN(len(common)+1), 0)...))
 
 		want, got := metadata.NodeID(1), metadata.NoNode
 		switch {
+		case deletedBelow > 0:
+			c.Reached("deleted records that the other log has", true)
 		case len(eligible) == len(common) && len(other) > len(common):
 			c.Reached("extension", true)
 			want = 2
@@ -69,7 +77,7 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 			got = e.Best[0].Node
 		}
 		c.Require(got == want, "%v beside %v elects %d, want %d", eligible, other, got, want)
-	}, "extension", "later fork")
+	}, "extension", "later fork", "deleted records that the other log has")
 }
 
 type allInContact struct{ Quorum }
