@@ -16,15 +16,11 @@ name: {{ include "pawl.name" . }}
 replicas: {{ .Values.replicas }}
 rollout: "{{ if ne .Values.updateStrategy "OnDelete" }}{{ include "pawl.rollout" . }}{{ end }}"
 externalPort: {{ if .Values.external.domain }}{{ .Values.external.firstNodePort | default 9094 }}{{ else }}0{{ end }}
-claims: {{ include "pawl.claims" . | fromYaml | toJson }}
-classes:
-  data: {{ .Values.storage.className | default "" | quote }}
-  {{ if dig "journal" "size" "" .Values.storage }}journal: {{ .Values.storage.journal.className | default "" | quote }}{{ end }}
 {{- end }}
 
 {{- define "pawl.hookMetadata" -}}
 # A Job is immutable, so kubectl apply needs another name for other values.
-name: {{ include "pawl.name" .root }}-{{ .step }}-{{ list .events .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 }}
+name: {{ include "pawl.name" .root }}-{{ .step }}-{{ list .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 }}
 labels: {pawl/job-of: {{ include "pawl.name" .root }}}
 annotations:
   helm.sh/hook: {{ .events }}
@@ -103,8 +99,8 @@ spec:
         (dict "name" "SSL_CERT_FILE" "value" "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt") }}
 {{- end }}
 
-{{- $release := merge (include "pawl.release" $root | fromYaml) (dict "files" $files "env" $variables "scale" $hooks.scale
-      "grow" $hooks.growVolumes "rollback" (eq .events "pre-rollback") "adminSecret" $root.Values.sasl.secret
+{{- $release := merge (include "pawl.release" $root | fromYaml) (dict "claims" $claims "files" $files "env" $variables
+      "scale" $hooks.scale "adminSecret" $root.Values.sasl.secret
       "force" (eq (int $root.Values.forceRevision) $root.Release.Revision) "nextRevision" (ternary (add1 $root.Release.Revision) 1 $root.Release.IsUpgrade)) }}
 {{- $unlock := printf "kubectl delete secret -n %s -l owner=helm,name=%s,status=pending-rollback" $root.Release.Namespace $root.Release.Name }}
 {{- $_ := set $release "afterFailure" (print "; if this was a rollback, unlock Helm with: " $unlock) }}

@@ -106,6 +106,34 @@
 {{- end }}
 {{- end }}
 
+{{/*
+Rejects new pod settings after a rollback that Kubernetes has rejected. Helm then has a superseded revision but no deployed one, and
+reuses the values of the failed rollback, whose retention may be shorter. A template cannot tell reused values from given ones.
+*/}}
+{{- define "pawl.validateHistory" -}}
+{{- $release := .Release }}
+{{- $set := lookup "apps/v1" "StatefulSet" $release.Namespace (include "pawl.name" .) }}
+{{- $changes := ne (dig "metadata" "annotations" "pawl/rollout" "" $set) (include "pawl.rollout" .) }}
+{{- if and $release.IsUpgrade $changes (ne (int .Values.forceRevision) $release.Revision) }}
+  {{- $previous := printf "sh.helm.release.v1.%s.v%d" $release.Name (sub $release.Revision 1) }}
+  {{- /* With HELM_DRIVER=configmap, the user may have no right to read Secrets. Without hooks, none to read ConfigMaps. */}}
+  {{- $kind := "Secret" }}
+  {{- if and (include "pawl.hooks" . | fromJson) (lookup "v1" "ConfigMap" $release.Namespace $previous) }}{{ $kind = "ConfigMap" }}{{ end }}
+  {{- if eq (lookup "v1" $kind $release.Namespace $previous | dig "metadata" "labels" "status" "") "failed" }}
+    {{- $statuses := list }}
+    {{- range (lookup "v1" $kind $release.Namespace "").items }}
+      {{- if and (eq (dig "labels" "owner" "" .metadata) "helm") (eq (dig "labels" "name" "" .metadata) $release.Name) }}
+        {{- $statuses = append $statuses .metadata.labels.status }}
+      {{- end }}
+    {{- end }}
+    {{- if and (has "superseded" $statuses) (not (has "deployed" $statuses)) }}
+      {{- $undo := printf `helm rollback %[1]s -n %[2]s $(helm history %[1]s -n %[2]s | awk '/^[0-9]/ && !/failed/ { print $1 }' | tail -n 1)` $release.Name $release.Namespace }}
+      {{- fail (printf "a rollback has failed, so Helm would reuse its values, and an older retention could delete records; if you have given all values, add --reset-values --set forceRevision=%d, or else first return to the last successful revision: %s" $release.Revision $undo) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Rejects changes that a rolling update cannot make safely. These checks also hold without hooks and with old images.
 Under helm template, lookup finds nothing. */}}
 {{- define "pawl.validateUpgrade" -}}
@@ -130,7 +158,7 @@ Under helm template, lookup finds nothing. */}}
     {{- end }}
   {{- end }}
 
-  {{- include "pawl.validateClaims" (dict "set" . "target" (include "pawl.release" $ | fromYaml) "grows" $hooks.growVolumes) }}
+  {{- include "pawl.validateClaims" (dict "set" . "claims" (include "pawl.claims" $ | fromYaml) "grows" $hooks.growVolumes) }}
 
   {{- $rolls := eq (default .spec.updateStrategy.type $.Values.updateStrategy) "RollingUpdate" }}
   {{- $changes := ne (dig "annotations" "pawl/rollout" "" .metadata) (include "pawl.rollout" $) }}
@@ -175,15 +203,13 @@ is stuck at the highest pod, or most voters are not running, because it may be t
 {{- if and $rejection (not $isStuck) (le (mul 2 $votersDown) (int .voters)) }}{{ fail $rejection }}{{ end }}
 {{- end }}
 
-{{/* Explains a change of the claim templates, which Kubernetes would reject only after Helm has recorded it in the ConfigMap. */}}
+{{/* Explains a change of size, which Kubernetes would reject in a StatefulSet. */}}
 {{- define "pawl.validateClaims" -}}
 {{- $set := .set.metadata }}
 {{- $steps := list }}
-{{- $classes := dict }}
 {{- range $claim := .set.spec.volumeClaimTemplates }}
-  {{- $_ := set $classes .metadata.name (.spec.storageClassName | default "") }}
   {{- $from := .spec.resources.requests.storage }}
-  {{- $to := get $.target.claims .metadata.name | default $from }}
+  {{- $to := get $.claims .metadata.name | default $from }}
   {{- $added := subf (include "pawl.number" $to) (include "pawl.number" $from) }}
   {{- if lt $added 0.0 }}
     {{- fail (printf "storage: the %s volumes cannot shrink from %s to %s" .metadata.name $from $to) }}
@@ -192,9 +218,6 @@ is stuck at the highest pod, or most voters are not running, because it may be t
     {{- range until (int $.set.spec.replicas) }}{{ $names = append $names (printf "%s-%s-%d" $claim.metadata.name $set.name .) }}{{ end }}
     {{- $steps = append $steps (printf `kubectl patch pvc %s -n %s -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` (join " " $names) $set.namespace $to) }}
   {{- end }}
-{{- end }}
-{{- if and (not $steps) (not (deepEqual $classes .target.classes)) }}
-  {{- fail (printf "storage: the claims and their classes cannot change from %s to %s in a StatefulSet; for the journal volume, see docs/operations/kubernetes.md" (toJson $classes) (toJson .target.classes)) }}
 {{- end }}
 {{- if and $steps (not .grows) }}
   {{- $steps = append $steps (printf "kubectl delete statefulset %s -n %s --cascade=orphan" $set.name $set.namespace) }}

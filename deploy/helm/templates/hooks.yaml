@@ -1,10 +1,7 @@
 {{- $hooks := include "pawl.hooks" . | fromJson }}
 {{- if $hooks.enabled }}
   {{- $before := "pre-upgrade,pre-rollback" }}
-  {{- /* Helm does not tell a Job which event has started it. */}}
-  {{- range splitList "," $before }}
-    {{- include "pawl.job" (dict "root" $ "step" "check" "events" . "weight" 0) }}
-  {{- end }}
+  {{- include "pawl.job" (dict "root" . "step" "check" "events" $before "weight" 0) }}
   {{- if $hooks.scale }}
     {{- include "pawl.job" (dict "root" . "step" "drain" "events" $before "weight" 1) }}
   {{- end }}

@@ -1,4 +1,5 @@
 {{- include "pawl.validate" . }}
+{{- include "pawl.validateHistory" . }}
 {{- include "pawl.validateUpgrade" . -}}
 apiVersion: apps/v1
 kind: StatefulSet

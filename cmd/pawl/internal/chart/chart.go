@@ -25,9 +25,6 @@ type release struct {
 	ExternalPort  int    // of pod 0, or 0 for none
 	NextRevision  int    // that of a repeated upgrade
 	Force, Scale  bool
-	Grow          bool              // the step grow follows the check
-	Rollback      bool              // the Job runs before a rollback
-	Classes       map[string]string // the StorageClass of every claim template; empty for the default
 	Claims        map[string]string // sizes, by the name of the claim template
 	Files, Env    map[string]string // the references that the pods require, by file pattern and by variable
 	SettleSeconds int

@@ -36,9 +36,6 @@ func (s *step) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkClaims(ctx); err != nil {
-		return err
-	}
 	if err := s.checkRollout(ctx, cfg); err != nil {
 		return fmt.Errorf("%w; to accept the risk instead, upgrade with --set forceRevision=%d, or roll back with --no-hooks", err, s.NextRevision)
 	}

@@ -97,39 +97,70 @@ func TestKubernetesRollback(t *testing.T) {
 	verify()
 }
 
-func TestKubernetesClaimRollback(t *testing.T) {
+// Kubernetes rejects a rollback to other volume claims. Helm then reuses the values of that rollback.
+func TestKubernetesFailedRollback(t *testing.T) {
 	r := newRelease(t)
-	const retention = ` --set 'config.log\.retention\.hours'=`
+	const single, retention = quick + "--set replicas=1,voters=1", ` --set 'config.log\.retention\.hours'=`
+	const change, rejection = helmUpgrade + "--set podLabels.a=b", "a rollback has failed"
 	wantRetention := func(hours string) {
 		t.Helper()
-		wantContains(t, r.run(t, "helm get values pawl"), "log.retention.hours: "+hours+"\n")
+		const query = `kubectl get statefulset pawl -o 'jsonpath={..env[?(@.name=="PAWL_LOG_RETENTION_HOURS")].value}'`
+		if got := r.run(t, query); got != hours {
+			t.Fatalf("the retention is %s hours, want %s", got, hours)
+		}
 	}
-	r.install(t, quick+"--set replicas=1,voters=1"+retention+"1")
+	r.roll(t, "helm install pawl "+releasedChart(t, release080)+single+retention+"1")
 	r.roll(t, helmUpgrade+"--set hooks.growVolumes=true,storage.size=11Gi"+retention+"168")
-	message := r.wantRejectedRollback(t, "other volume claims")
-	r.run(t, helmUpgrade+"--set hooks.growVolumes=false")
+	kept := r.keepsPods(t)
+
+	t.Log("The second attempt supersedes the first, which is no revision to return to.")
+	for range 2 {
+		r.wantFailure(t, "helm rollback pawl 1", "Forbidden")
+	}
+	message := r.wantFailure(t, change+",storage.size=11Gi", rejection)
+	r.wantFailure(t, "helm upgrade pawl deploy/helm", rejection)
+	r.run(t, "kubectl delete statefulset pawl --cascade=orphan")
+	r.wantFailure(t, change, rejection)
+	r.roll(t, advice(t, message, "successful revision: (.*)"))
+	kept()
+	r.roll(t, change+",hooks.growVolumes=false")
 	wantRetention("168")
 
-	t.Log("A rollback that has failed without the check is undone, with or without hooks.")
-	for _, undo := range []string{r.example(t, "helm history"), "helm rollback pawl 3"} {
-		r.wantFailure(t, "helm rollback pawl 1 --no-hooks", "Forbidden")
-		r.run(t, undo)
-		r.run(t, helmUpgrade+"--no-hooks")
-		wantRetention("168")
-	}
+	t.Log("Values that change no pod are accepted, and others can be confirmed.")
+	r.run(t, "helm get values pawl -o yaml > running.yaml")
+	r.wantFailure(t, "helm rollback pawl 1", "Forbidden")
+	const given = "helm upgrade pawl deploy/helm -f running.yaml "
+	r.run(t, given+"--dry-run=server")
+	r.roll(t, given+retention+"200 "+advice(t, r.wantFailure(t, given+retention+"200", rejection), `add (.*=\d+),`))
+	wantRetention("200")
+
+	t.Log("A failed rollback is harmless while a revision is deployed.")
+	r.wantFailure(t, helmUpgrade+"--set storage.journal.size=8Gi", "Forbidden")
+	r.wantFailure(t, "helm rollback pawl 1", "Forbidden")
+	r.roll(t, helmUpgrade+"--set podLabels.a=c")
+	wantRetention("200")
 
 	t.Log("An upgrade restores the old values.")
-	r.roll(t, strings.TrimSpace(r.example(t, "helm get values"))+advice(t, message, `( --set storage[^;]+)`))
+	r.roll(t, strings.TrimSpace(r.example(t, "helm get values"))+" --set storage.size=11Gi")
 	wantRetention("1")
 
-	t.Log("The claims may change whenever the StatefulSet is created again.")
-	const grow, addJournal = helmUpgrade + "--set storage.size=12Gi", helmUpgrade + "--set storage.journal.size=8Gi"
+	t.Log("A rollback may change the claims if it creates the StatefulSet again.")
+	const grow = helmUpgrade + "--set storage.size=12Gi"
 	r.run(t, advice(t, r.wantFailure(t, grow, "to grow the volumes"), "restart no pod: (.*)")+"\n"+grow)
-	r.roll(t, "helm rollback pawl 2")
-	r.wantFailure(t, addJournal, "cannot change")
-	r.run(t, stopCluster)
-	// DNS may still have the pod's address.
-	r.await(t, "helm rollback pawl 1 || "+r.example(t, "pending-rollback"), "Rollback was a success")
+	r.roll(t, "kubectl delete statefulset pawl --cascade=orphan; helm rollback pawl")
+}
+
+// A failed installation also leaves no deployed revision, and Helm need not keep its revisions in Secrets.
+func TestKubernetesHelmHistory(t *testing.T) {
+	r := newRelease(t)
+	r.run(t, `kubectl create role editor --verb '*' --resource configmaps,services,pods,pods/log,statefulsets,jobs,poddisruptionbudgets
+		kubectl create rolebinding editor --role editor --user editor`)
+	const asEditor = "export HELM_DRIVER=configmap HELM_KUBEASUSER=editor;"
+	r.wantFailure(t, asEditor+"helm install pawl deploy/helm --wait --timeout 1s --set replicas=1,voters=1"+quick+typo, "INSTALLATION FAILED")
+	r.roll(t, asEditor+helmUpgrade+strings.Replace(typo, "3x", "3", 1))
+	r.run(t, "kubectl delete statefulset pawl --cascade=orphan;"+asEditor+helmUpgrade+"--set storage.size=11Gi")
+	r.wantFailure(t, asEditor+"helm rollback pawl 1 --no-hooks", "Forbidden")
+	r.wantFailure(t, asEditor+helmUpgrade, "a rollback has failed")
 }
 
 func TestKubernetesRendered(t *testing.T) {

@@ -144,9 +144,6 @@ func (r release) sync(t *testing.T, flags string) string {
 			}
 		}
 		check(t, yaml.Unmarshal([]byte(document), &object))
-		if object.Metadata.Annotations["helm.sh/hook"] == "pre-rollback" {
-			continue
-		}
 		file := fmt.Sprintf("object-%d.yaml", i)
 		write(t, r.dir+"/"+file, document)
 		step := "kubectl apply -f " + file
