@@ -42,7 +42,7 @@ kind: StatefulSet
 metadata:
   name: pawl
   annotations:
-    pawl/rollout: "c288f4e1b2823d23d33f5d0e73908b2490c906e78ae259f56caad35fd6f264f4"
+    pawl/rollout: "d5e55db6b0bc36a554c3dcc4061a27dfd5f1ff2634317cfdba5745375f5d9c80"
 spec:
   serviceName: pawl-nodes
   replicas: 3
@@ -101,6 +101,9 @@ spec:
             - name: HELD_PAWL_NODES
               valueFrom:
                 configMapKeyRef: {name: pawl-release, key: hold, optional: true}
+            # A stopped node's pod stays this long, so that clients are rejected instead of waiting for an address that is gone.
+            - name: POD_LINGER
+              value: 3s
             - name: PAWL_ADVERTISED_LISTENERS
               value: "PLAINTEXT://$(POD).$(DOMAIN):9092"
             - name: PAWL_CONTROLLER_QUORUM_VOTERS

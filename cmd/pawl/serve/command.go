@@ -73,6 +73,9 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 				return hold(ctx, opts, log)
 			}
 			err = run(ctx, opts, out.stdout, log)
+			if err == nil {
+				linger()
+			}
 			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) {
 				return cli.Usage("%v", err)
 			}

@@ -87,6 +87,11 @@ spec:
         - name: HELD_PAWL_NODES
           valueFrom:
             configMapKeyRef: {name: {{ include "pawl.name" . }}-release, key: hold, optional: true}
+        {{- if gt (int .Values.voters) 1 }}
+        # A stopped node's pod stays this long, so that clients are rejected instead of waiting for an address that is gone.
+        - name: POD_LINGER
+          value: 3s
+        {{- end }}
         {{- if and .Values.tls.secret (not (contains `"name":"PAWL_COMMAND_CONFIG"` (toJson .Values.env))) }}
         - name: PAWL_COMMAND_CONFIG
           value: /etc/pawl/client/client.properties

@@ -92,10 +92,10 @@ func TestChartKeepsSettingsWithReleasedValues(t *testing.T) {
 		sh.run(t, "helm show values "+chart+" > deploy/helm/values.yaml")
 		got, want := sh.render(t, flags), parseManifest(t, sh.run(t, "helm template pawl "+chart+flags))
 
-		// Without what the chart has added for commands in a pod, the objects are the same.
+		// Without what the chart has added for commands in a pod and for its exit, the objects are the same.
 		pod := &got.set.Spec.Template
 		node := &pod.Spec.Containers[0]
-		isAdded := regexp.MustCompile(`^(HELD_PAWL_NODES|PAWL_COMMAND_CONFIG|admin|client)$`).MatchString
+		isAdded := regexp.MustCompile(`^(HELD_PAWL_NODES|POD_LINGER|PAWL_COMMAND_CONFIG|admin|client)$`).MatchString
 		node.Env = slices.DeleteFunc(node.Env, func(v core.EnvVar) bool { return isAdded(v.Name) })
 		node.VolumeMounts = slices.DeleteFunc(node.VolumeMounts, func(v core.VolumeMount) bool { return isAdded(v.Name) })
 		pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(v core.Volume) bool { return isAdded(v.Name) })

@@ -66,7 +66,19 @@ func TestKubernetesUpgrade(t *testing.T) {
 		t.Errorf("a node warns of its configuration:\n%s", log)
 	}
 	// An empty node joins only if it derives the same cluster id.
-	r.roll(t, "kubectl delete pvc/data-pawl-1 pod/pawl-1")
+	r.roll(t, `(kubectl logs --follow pawl-1; date -u +exited=%FT%T.%NZ) > old.log &
+		until [ -s old.log ]; do sleep 1; done
+		kubectl delete pvc/data-pawl-1 pod/pawl-1; wait`)
+
+	t.Log("A pod outlives its node, so that it rejects clients before its address goes.")
+	log := read(t, r.dir+"/old.log")
+	stopped, err := time.Parse(time.RFC3339, advice(t, log, `time=(\S+) level=INFO msg=stopped`))
+	check(t, err)
+	exited, err := time.Parse(time.RFC3339, advice(t, log, `exited=(\S+)`))
+	check(t, err)
+	if delay := exited.Sub(stopped); delay < 3*time.Second {
+		t.Errorf("the container exited %v after its node had stopped", delay)
+	}
 }
 
 func TestKubernetesReleasedImage(t *testing.T) {
