@@ -99,9 +99,8 @@ spec:
         (dict "name" "SSL_CERT_FILE" "value" "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt") }}
 {{- end }}
 
-{{- $release := merge (include "pawl.release" $root | fromYaml) (dict "claims" $claims "files" $files "env" $variables
-      "scale" $hooks.scale "adminSecret" $root.Values.sasl.secret
-      "force" (eq (int $root.Values.forceRevision) $root.Release.Revision) "nextRevision" (ternary (add1 $root.Release.Revision) 1 $root.Release.IsUpgrade)) }}
+{{- $release := merge (include "pawl.release" $root | fromYaml) (dict "claims" $claims "files" $files "env" $variables "scale" $hooks.scale
+      "adminSecret" $root.Values.sasl.secret "force" (eq (int $root.Values.forceRevision) $root.Release.Revision)) }}
 {{- $unlock := printf "kubectl delete secret -n %s -l owner=helm,name=%s,status=pending-rollback" $root.Release.Namespace $root.Release.Name }}
 {{- $_ := set $release "afterFailure" (print "; if this was a rollback, unlock Helm with: " $unlock) }}
 {{- $args := list "chart" .step (toJson $release) }}

@@ -23,7 +23,6 @@ type release struct {
 	Replicas      int
 	Rollout       string // changes with the pod template; empty if Kubernetes replaces no pods
 	ExternalPort  int    // of pod 0, or 0 for none
-	NextRevision  int    // that of a repeated upgrade
 	Force, Scale  bool
 	Claims        map[string]string // sizes, by the name of the claim template
 	Files, Env    map[string]string // the references that the pods require, by file pattern and by variable

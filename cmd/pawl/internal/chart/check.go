@@ -37,7 +37,8 @@ func (s *step) check(ctx context.Context) error {
 		return err
 	}
 	if err := s.checkRollout(ctx, cfg); err != nil {
-		return fmt.Errorf("%w; to accept the risk instead, upgrade with --set forceRevision=%d, or roll back with --no-hooks", err, s.NextRevision)
+		return fmt.Errorf("%w; to accept the risk instead, roll back with --no-hooks, or upgrade with --set forceRevision=N, "+
+			"where N is the last revision in helm history plus 1, or 1 for a tool that uses helm template", err)
 	}
 	_, err = s.nodesToDrain(ctx)
 	return err

@@ -221,7 +221,8 @@ func TestKubernetesSidecar(t *testing.T) {
 	r.install(t, quick+"--set replicas=1,voters=1")
 	r.await(t, "kubectl get pod pawl-0", "2/2")
 	kept := r.keepsPods(t)
-	r.run(t, helmUpgrade)
+	// Tools that upgrade only if something differs, such as Helmfile, also compare the hooks.
+	r.run(t, "helm get hooks pawl > hooks.yaml;"+helmUpgrade+"; helm get hooks pawl | diff hooks.yaml -")
 	const inject = helmUpgrade + `--set-string 'hooks.podLabels.sidecar\.istio\.io/inject=true' `
 	r.run(t, inject+"--set hooks.podLabels.native=yes")
 	r.wantFailure(t, inject+"--set hooks.podLabels.native=no,hooks.timeoutSeconds=15", "pre-upgrade hooks failed")
@@ -243,7 +244,8 @@ func TestKubernetesOtherCA(t *testing.T) {
 		r.roll(t, helmUpgrade+"--set tls."+step)
 	}
 	verify()
-	r.run(t, helmUpgrade+secured+advice(t, r.wantFailure(t, helmUpgrade+secured, "could not join"), forceAdvice))
+	wantContains(t, r.wantFailure(t, helmUpgrade+secured, "could not join"), "the last revision in helm history plus 1")
+	r.run(t, helmUpgrade+secured+"--set forceRevision=$(helm history pawl | awk 'END { print $1 + 1 }')")
 }
 
 func TestKubernetesExternalPort(t *testing.T) {
