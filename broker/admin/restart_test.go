@@ -36,7 +36,7 @@ func TestSafeToRestartWithNewSettings(t *testing.T) {
 	store := securitytest.File(t, securitytest.NewCA().Issue("node").PEM())
 	f := newFixture(t, "SSL", map[string]string{"ssl.keystore.location": store})
 	f.await("/safe-to-restart", "safe\n")
-	if err := os.Remove(store); err != nil {
+	if err := os.WriteFile(store, []byte("not a store"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	const advised = "/safe-to-restart?new-settings"

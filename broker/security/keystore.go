@@ -117,7 +117,12 @@ func (s *store) addCertificate(der []byte) error {
 	return err
 }
 
-var errKeyPassword = errors.New("cannot decrypt the private key; check ssl.key.password")
+// passwordError is the error of a store that another password may open.
+type passwordError struct{ error }
+
+func (passwordError) IsWrongPassword() {}
+
+var errKeyPassword = passwordError{errors.New("cannot decrypt the private key; check ssl.key.password")}
 
 // addKey parses a private key and adds it to the store. kind is the type of its PEM block.
 func (s *store) addKey(kind string, der []byte) (err error) {
@@ -166,9 +171,9 @@ func (s *store) decodePKCS12(data []byte) error {
 	// Report a wrong password as such, and suggest a conversion for any other failure. That includes a trust
 	// store with a key that cannot be decrypted, since a trust store should need no key password.
 	switch {
-	case errors.Is(err, pkcs12.ErrDecryption):
-		return pkcs12.ErrIncorrectPassword
-	case err == nil, errors.Is(err, pkcs12.ErrIncorrectPassword), errors.Is(err, errKeyPassword) && s.isKeyStore:
+	case errors.Is(err, pkcs12.ErrDecryption), errors.Is(err, pkcs12.ErrIncorrectPassword):
+		return passwordError{pkcs12.ErrIncorrectPassword}
+	case err == nil, errors.Is(err, errKeyPassword) && s.isKeyStore:
 		return err
 	}
 	return s.withKeytoolHint(fmt.Errorf("the PKCS12 store is corrupt or has an unsupported form: %w", err), "")
@@ -205,7 +210,7 @@ func (s *store) decodeJKS(data []byte) error {
 	}
 	jks := keystore.New(keystore.WithOrderedAliases())
 	if err := jks.Load(bytes.NewReader(data), []byte(s.password)); err != nil {
-		return fmt.Errorf("wrong password or corrupt JKS store: %w", err)
+		return passwordError{fmt.Errorf("wrong password or corrupt JKS store: %w", err)}
 	}
 
 	var errs []error

@@ -7,8 +7,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
 )
+
+func TestRestartIsSafeWhenNewSettingsMayOpenTheKeyStore(t *testing.T) {
+	valid := securitytest.NewCA().Issue("node")
+	encrypted, err := os.ReadFile("../security/testdata/key-password.p12")
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := securitytest.File(t, valid.PEM())
+	b := startSecure(t, secureConfig(t, props{"ssl.keystore.location": path}, "SSL"))
+	<-b.Ready()
+	expired := []security.Certificate{{Listener: security.PeerLabel, NotAfter: time.Now().Add(-time.Minute)}}
+	check := func(change string, err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if reasons := strings.Join(b.UnsafeToRestart(1), ""); strings.Contains(reasons, "could not start again") {
+			t.Errorf("%s: the reasons are %q", change, reasons)
+		}
+		if b.startCheck.run(expired) == nil {
+			t.Errorf("%s hides an expired peer certificate", change)
+		}
+	}
+	check("a new password", os.WriteFile(path, encrypted, 0o600))
+	check("a new path", os.Remove(path))
+}
 
 func TestRestartIsUnsafeWithAKeyStoreThatPreventsAStart(t *testing.T) {
 	ca := securitytest.NewCA()

@@ -2,7 +2,10 @@ package standalone
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -49,10 +52,19 @@ type startCheck struct {
 	cfg Config
 }
 
-func (c *startCheck) run() error {
+// run accepts a missing file and a wrong password, which are usual just before a restart with a new path or password,
+// unless one of the node's certificates for its peers has expired.
+func (c *startCheck) run(running []security.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, err := c.cfg.loadSecurity(&scramStore{node: newObservedNode(c.cfg.Node.ID)}, nil, slog.New(slog.DiscardHandler))
+	mayAwaitSettings := errors.Is(err, fs.ErrNotExist) || errors.As(err, new(interface{ IsWrongPassword() }))
+	isExpired := func(c security.Certificate) bool {
+		return c.Listener == security.PeerLabel && time.Now().After(c.NotAfter)
+	}
+	if mayAwaitSettings && !slices.ContainsFunc(running, isExpired) {
+		return nil
+	}
 	return err
 }
 

@@ -140,7 +140,7 @@ func (b *Broker) UnsafeToRestart(limit int) []string {
 // RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	reasons, unavoidable = b.StopEffects()
-	if err := b.startCheck.run(); err != nil {
+	if err := b.startCheck.run(b.Security().Certificates()); err != nil {
 		reasons = slices.Insert(reasons, 0, fmt.Sprintf("this node could not start again with its running settings: %v; "+
 			"correct that, or ask /safe-to-restart?new-settings if the restart changes them", err))
 	}
