@@ -33,7 +33,7 @@ type describedGroup struct {
 	Partitions  []describedCommit `json:"partitions"`
 	// Rebalances are the most recent ones that the coordinator knows, oldest first.
 	Rebalances []wire.Rebalance `json:"rebalances"`
-	// LagIncomplete says that Lag omits a partition.
+	// LagIncomplete says that Lag omits a partition, or records that a member has fetched and may not have processed.
 	LagIncomplete bool `json:"lag_incomplete,omitempty"`
 }
 
@@ -79,7 +79,7 @@ func (a *App) groupDescribe() *cobra.Command {
 func (d *describedGroup) write(w io.Writer) {
 	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, d.Lag)
 	if d.LagIncomplete {
-		fmt.Fprintln(w, "the lag of some partitions is unknown, so the total is a lower bound")
+		fmt.Fprintln(w, "some partitions have no commit or an unknown lag, so the total is a lower bound")
 	}
 	if d.Reason != "" {
 		fmt.Fprintf(w, "not ready: %s\n", d.Reason)
@@ -200,7 +200,8 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 			c.Member = p.Members[0]
 		}
 		d.Partitions = append(d.Partitions, c)
-		d.LagIncomplete = d.LagIncomplete || p.Lag < 0
+		isFromFetches := g.Type != kclient.Share && p.Committed < 0 && p.End > 0
+		d.LagIncomplete = d.LagIncomplete || p.Lag < 0 || isFromFetches
 	}
 	return d, err
 }
