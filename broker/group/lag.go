@@ -10,19 +10,36 @@ import (
 	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
-// withUncommitted adds to a group's sorted offsets the partitions that its members are assigned and have not committed in.
+// withUncommitted adds to a group's sorted offsets the partitions that it should read and has not committed in: those of
+// its members or, once subscribing consumers have all stopped, every partition of their topics.
 func withUncommitted(committed []telemetry.GroupOffset, g shard.Group, image metadata.Image) []telemetry.GroupOffset {
 	var uncommitted []telemetry.GroupOffset
-	g.Assigned(func(topic string, index int32, m shard.Identity) {
-		o := telemetry.GroupOffset{Topic: topic, Partition: index, Offset: grouplag.Unknown}
+	add := func(topic string, index int32, consumer grouplag.Consumer) {
+		o := telemetry.GroupOffset{Topic: topic, Partition: index, Offset: grouplag.Unknown, Consumer: uint64(consumer)}
 		if i, ok := slices.BinarySearchFunc(committed, o, byPartition); ok && committed[i].Offset >= 0 {
 			return
 		}
 		if t, ok := image.Topic(topic); ok && !t.InTrash() && 0 <= index && index < t.Partitions {
-			o.Consumer = uint64(grouplag.ConsumerOf(m.Client, m.Host))
 			uncommitted = append(uncommitted, o)
 		}
+	}
+	g.Assigned(func(topic string, index int32, m shard.Identity) {
+		add(topic, index, grouplag.ConsumerOf(m.Client, m.Host))
 	})
+	if g.UsesConsumerProtocol() && !g.HasMembers() {
+		var lastTopic string
+		for _, o := range committed {
+			if o.Offset < 0 || o.Topic == lastTopic {
+				continue
+			}
+			lastTopic = o.Topic
+			if t, ok := image.Topic(o.Topic); ok {
+				for index := range t.Partitions {
+					add(o.Topic, index, 0)
+				}
+			}
+		}
+	}
 	if len(uncommitted) == 0 {
 		return committed
 	}

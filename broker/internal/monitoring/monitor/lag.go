@@ -39,6 +39,8 @@ type groupCommits struct {
 	Offsets    []int64 `json:"offsets"`
 	// Consumers has the telemetry.GroupOffset.Consumer of each assigned partition without a commit.
 	Consumers map[int32]uint64 `json:"consumers,omitempty"`
+	// HasCommitted says that the group has committed in some partition of the topic, under any leader.
+	HasCommitted bool `json:"hasCommitted,omitempty"`
 	// ends has the high watermarks, and positions the committed or else the fetch offsets, when the leader got the offsets.
 	positions, ends []int64
 }
@@ -68,6 +70,10 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	slices.SortStableFunc(groups, func(a, b telemetry.Group) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
 	for _, g := range groups {
 		name := truncateName(g.ID)
+		committed := map[string]bool{} // by topic
+		for _, o := range g.Offsets {
+			committed[o.Topic] = committed[o.Topic] || o.Offset >= 0
+		}
 		for _, o := range g.Offsets {
 			t, ok := s.Image.Topic(o.Topic)
 			if !ok {
@@ -81,7 +87,7 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 			// A group's offsets are sorted by topic, so only the last entry can be for this group and
 			// topic.
 			if n := len(list); n == 0 || list[n-1].Group != name || list[n-1].Topic != o.Topic {
-				list = append(list, groupCommits{Group: name, Share: g.Share, Members: g.Members, Topic: o.Topic})
+				list = append(list, groupCommits{Group: name, Share: g.Share, Members: g.Members, Topic: o.Topic, HasCommitted: committed[o.Topic]})
 			}
 			last := &list[len(list)-1]
 			last.Partitions = append(last.Partitions, o.Partition)
@@ -103,8 +109,8 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 // returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
 // must be filled in; it is sorted by topic and index.
 func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
-	wasDue := m.firstFetchDue
-	m.firstFetchDue = map[groupPartition]clock.Instant{}
+	wasDue, wasUnknownFrom := m.firstFetchDue, m.unknownFrom
+	m.firstFetchDue, m.unknownFrom = map[groupPartition]clock.Instant{}, map[groupPartition]int64{}
 	for _, c := range commits {
 		var worst *telemetry.Partition
 		var total int64
@@ -119,8 +125,17 @@ func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, thresh
 			p := &s.Partitions[pos]
 			lag, _ := grouplag.Records(c.positions[i], p.LogStart, c.ends[i])
 			total += max(lag, 0)
+			key := groupPartition{c.Group, c.Topic, index}
+			// A group that commits what it reads has not read the records that arrive while it has no position.
+			if c.positions[i] < 0 && c.HasCommitted {
+				from, ok := wasUnknownFrom[key]
+				if !ok {
+					from = c.ends[i]
+				}
+				m.unknownFrom[key] = from
+				lag, _ = grouplag.Records(from, p.LogStart, c.ends[i])
+			}
 			if hasNotFetched := c.Offsets[i] < 0 && c.positions[i] == 0; hasNotFetched {
-				key := groupPartition{c.Group, c.Topic, index}
 				m.firstFetchDue[key] = cmp.Or(wasDue[key], m.lastTick.Add(firstFetchIntervals*m.cfg.Interval))
 				if m.lastTick < m.firstFetchDue[key] {
 					continue
@@ -147,6 +162,10 @@ func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold i
 		Cause:    "the consumers are slower than the producers, or do not commit",
 		Evidence: []string{fmt.Sprintf("high watermark: %d", partition.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
 	}
+	i := slices.Index(c.Partitions, partition.Index)
+	if c.positions[i] < 0 {
+		p.Text = fmt.Sprintf("the lag is at least %d records, above %d", lag, threshold)
+	}
 	next := advice.New("check them with `pawl group describe GROUP`, or add consumers")
 	switch {
 	case c.Share:
@@ -155,8 +174,8 @@ func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold i
 	case c.Members == 0:
 		p.Cause = "the group has no members"
 		next = advice.New("start its consumers, or remove it with `pawl group delete GROUP`")
-	case c.Offsets[slices.Index(c.Partitions, partition.Index)] < 0:
-		p.Cause = "the partition's consumer has neither committed an offset nor fetched these records"
+	case c.Offsets[i] < 0:
+		p.Cause = "the partition's consumer has committed no offset, and is not known to have fetched these records"
 		next = advice.New("find it with `pawl group describe GROUP`, and check whether it hangs")
 	}
 	return advised(p, next)

@@ -201,6 +201,30 @@ func TestMemberHasTimeForItsFirstFetch(t *testing.T) {
 	}
 }
 
+func TestNewRecordsAreLagWhereAGroupHasNoPosition(t *testing.T) {
+	c := newCluster(t, 2)
+	leader := c.nodes[3]
+	leader.cfg.Progress = func(_ string, index int32, _ uint64) (int64, int64) {
+		return -1, leader.sample.Partitions[index].HighWatermark
+	}
+	for i := range int32(2) {
+		p := telemetry.Partition{Topic: "orders", Index: i, Leader: true, HighWatermark: 150_000, RetentionBytes: -1, RetentionMillis: -1}
+		leader.sample.Partitions = append(leader.sample.Partitions, p)
+	}
+	committed, uncommitted := telemetry.GroupOffset{Topic: "orders", Offset: 150_000}, telemetry.GroupOffset{Topic: "orders", Partition: 1, Offset: -1}
+	c.nodes[1].sample.Groups = []telemetry.Group{
+		{ID: "hung", Members: 2, Offsets: []telemetry.GroupOffset{committed, uncommitted}},
+		{ID: "never-commits", Members: 1, Offsets: []telemetry.GroupOffset{uncommitted}},
+		{ID: "stopped", Offsets: []telemetry.GroupOffset{committed, uncommitted}},
+	}
+	c.expect(long)
+	leader.sample.Partitions[1].HighWatermark += 100_001
+	c.expect(long, `consumer-lag/group "hung" firing`, `consumer-lag/group "stopped" firing`)
+	if p := c.problem(health.ConsumerLag); !strings.Contains(p.Text, "at least 100001 records") {
+		t.Errorf("%+v", p)
+	}
+}
+
 func TestAbandonedGroupsDoNotDisplaceTheLagAlertOfALiveOne(t *testing.T) {
 	offsets := []telemetry.GroupOffset{{Topic: "orders", Offset: 100}}
 	// The sizes exceed the alerts of a rule, the problems of a report, and the offsets for one leader.
