@@ -58,8 +58,15 @@ var requestOptions = &config.Config{LibDefaults: config.LibDefaults{
 func (c kdcClient) logIn(ctx context.Context, client Principal, keys []types.EncryptionKey) (credential, error) {
 	granting, err := c.requestGrantingTicket(ctx, client, keys)
 	primaries := c.config.primariesOf(client.Realm)
-	if err == nil || errors.Is(err, errNoKDC) || primaries == nil {
+	if err == nil || errors.Is(err, errNoKDC) {
 		return granting, err
+	}
+	if primaries == nil {
+		kdcs, _ := c.config.kdcsOf(ctx, client.Realm)
+		if len(kdcs) != 1 || !errors.Is(err, errRejectedKey) {
+			return granting, err
+		}
+		primaries = kdcs // a sole KDC has no other to trail
 	}
 	responder, _ := c.account.responders.Load(client.Realm)
 	if addr, _ := responder.(string); slices.Contains(primaries, addr) {

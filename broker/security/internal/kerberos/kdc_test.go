@@ -185,6 +185,19 @@ func TestPrimaryKDCIsAskedOnce(t *testing.T) {
 	}
 }
 
+func TestNewKeyIsRetriedEarlyOnlyAmongSeveralKDCs(t *testing.T) {
+	first, _ := rejectingKDC(t, errorcode.KDC_ERR_PREAUTH_FAILED)
+	second, _ := rejectingKDC(t, errorcode.KDC_ERR_PREAUTH_FAILED)
+	for _, kdcs := range [][]string{{first}, {first, second}} {
+		a, keys := new(account), []types.EncryptionKey{serviceKey}
+		_, err := a.grantingTicket(0, func() (credential, error) { return kdcClient{configWith(kdcs...), a}.logIn(t.Context(), service, keys) })
+		wantError(t, err, "outdated")
+		if isEarly := time.Until(a.retryAt) <= newKeyIntervals[0]; isEarly != (len(kdcs) > 1) {
+			t.Errorf("with %d KDCs, the next login is in %v", len(kdcs), time.Until(a.retryAt))
+		}
+	}
+}
+
 func TestRespondingKDCIsRemembered(t *testing.T) {
 	silent, _ := rejectingKDC(t, 0)
 	unavailable, skipped := rejectingKDC(t, errorcode.KDC_ERR_SVC_UNAVAILABLE)
