@@ -82,7 +82,7 @@ func runSeeds(ctx context.Context, a *cli.App, o *options) error {
 		}
 		res, err := runSeed(ctx, o, seed, progress)
 		results = append(results, res)
-		if err = errors.Join(err, res.print(a.Out, o.json)); err != nil || seed == o.lastSeed {
+		if err = errors.Join(err, res.print(a.Out, a.Err, o.json)); err != nil || seed == o.lastSeed {
 			return errors.Join(err, writeReports(o, results))
 		}
 	}

@@ -167,7 +167,7 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+"--faults rejected-produce --recovery 3m -- pawl program backoff", 0, `stall after a fault: \d\d`, "app1#1: exit status 1")
 		},
 		"large batches": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--faults lost-ack -- pawl program batch", 0, "Not checked:\n  duplicates")
+			wantExit(t, dir, short+"--faults lost-ack -- pawl program batch", 0, "Not checked:\n  duplicates", `\nseed \d+: ok: .*\n$`)
 		},
 		"skips records without the registry": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-3 --faults registry-outage -- pawl program schema", 1, `violation: \d+ lost`, "while HTTP requests were failing")

@@ -188,10 +188,15 @@ func (res result) observations() string {
 	return text
 }
 
-func (res result) print(w io.Writer, asJSON bool) error {
+func (res result) print(stdout, stderr io.Writer, asJSON bool) error {
 	if asJSON {
-		return json.NewEncoder(w).Encode(res)
+		return json.NewEncoder(stdout).Encode(res)
 	}
-	_, err := fmt.Fprintf(w, "%s\n%s", res.headline(), res.details())
+	details := res.details()
+	if res.Verdict == verdictOK { // scripts take the first or the last line for the verdict
+		fmt.Fprint(stderr, res.observations())
+		details = res.Explanation
+	}
+	_, err := fmt.Fprintf(stdout, "%s\n%s", res.headline(), details)
 	return err
 }
