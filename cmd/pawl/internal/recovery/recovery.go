@@ -72,7 +72,7 @@ type Checker struct {
 	LongestStall *time.Duration
 
 	batch     int64 // a number of pending records that is known to make the program work
-	members   int   // the most instances that have had HasJoined at once
+	members   int   // the most instances that have been members at once
 	producers int   // for a program without input, the instances that are known to keep producing
 }
 

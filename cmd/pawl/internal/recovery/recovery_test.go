@@ -67,6 +67,9 @@ func (m *model) observe() Snapshot {
 
 func (m *model) step(i int) {
 	instance := &m.Instances[i]
+	if !instance.IsMember && i != m.hasLeft {
+		instance.Joined = m.Time
+	}
 	if instance.IsMember = i != m.hasLeft; instance.IsMember {
 		instance.Confirmed, instance.HasJoined = m.Time, true
 	}
@@ -152,6 +155,20 @@ func TestStoppedProgramsAreCaught(t *testing.T) {
 		}
 		if unchecked, err := c.Await(t.Context()); !errors.As(err, new(*Stopped)) {
 			t.Fatalf("%s of %+v: got %q, %v", bug, h, unchecked, err)
+		}
+	})
+}
+
+func TestStandbysMayTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(habits{partitions: 1, instances: 2, commitRecords: 1})
+		m.hasLeft = 1
+		c.Calibrate(t.Context())
+		for fault := range 3 {
+			m.hasLeft, m.Partitions[0].Reader = m.Partitions[0].Reader, m.hasLeft
+			if _, err := c.Await(t.Context()); err != nil {
+				t.Fatalf("after fault %d: %v", fault, err)
+			}
 		}
 	})
 }

@@ -38,13 +38,19 @@ func (w *wait) poll() {
 	if !w.stallEnded {
 		w.stall, w.stallEnded = w.elapsed(), len(w.stalledPartitions(0)) == 0 && w.workers(0) > 0
 	}
-	members := 0
 	for _, i := range w.now.Instances {
-		if i.HasJoined {
-			members++
+		w.members = max(w.members, w.membersAt(i.Joined))
+	}
+}
+
+// membersAt counts the current processes that were in their groups at a time. Standbys that take turns count once.
+func (w *wait) membersAt(t time.Duration) (count int) {
+	for _, i := range w.now.Instances {
+		if i.HasJoined && i.Joined <= t && (i.IsMember || t <= i.Confirmed) {
+			count++
 		}
 	}
-	w.members = max(w.members, members)
+	return count
 }
 
 // isFed is false once the input has ended, or has not changed for echoTime, as with a small file.

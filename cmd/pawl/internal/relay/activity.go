@@ -11,8 +11,10 @@ type Activity struct {
 	Wrote       time.Duration // a Produce, or a commit of new offsets
 	Fetched     time.Duration // a fetch that returned records
 	Confirmed   time.Duration // a heartbeat, SyncGroup or commit, which confirms its membership of a group
+	Joined      time.Duration // the first heartbeat or SyncGroup since it last left its group
 	IsMember    bool          // it has not left its group or failed a heartbeat since Confirmed
 	WriteFailed bool          // its last Produce has not succeeded
+	hasLeft     bool          // since Joined
 }
 
 // Activity returns the client's activity.
@@ -26,7 +28,11 @@ func (a *Activity) noteOutcome(req *Request) {
 	succeeded := req.ErrorCode == 0
 	switch req.Key {
 	case kmsg.Heartbeat, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat:
-		if a.IsMember = succeeded && !req.leaves; a.IsMember {
+		a.IsMember, a.hasLeft = succeeded && !req.leaves, a.hasLeft || req.leaves
+		if a.IsMember && (a.Joined == 0 || a.hasLeft) {
+			a.Joined, a.hasLeft = req.Time, false
+		}
+		if a.IsMember {
 			a.Confirmed = req.Time
 		}
 	case kmsg.Produce:
