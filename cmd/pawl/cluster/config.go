@@ -150,23 +150,27 @@ func showConfig(ctx context.Context, a *cli.App, client *kgo.Client, scope confi
 }
 
 func describeConfig(ctx context.Context, client *kgo.Client, scope configScope) ([]configRow, error) {
-	if scope != wholeCluster { // only the node knows its configuration file
-		var s clusterState
-		// List the brokers, to check that the node is able to respond.
-		if err := s.fetchBrokers(ctx, client); err != nil {
-			return nil, err
-		}
-		if !slices.Contains(s.unfencedBrokers(), int32(scope)) {
-			return nil, fmt.Errorf("%v is not a serving broker: see pawl cluster nodes", scope)
-		}
+	// Only a node knows its configuration file, so any other rejects this request. A broker that is cut from the
+	// controller is in no list of brokers, and can be reached only as the seed.
+	rows, err := requestConfig(ctx, client.SeedBrokers()[0].RetriableRequest, scope)
+	if err == nil || scope == wholeCluster {
+		return rows, err
 	}
+	var s clusterState
+	// List the brokers, to check that the node is able to respond.
+	if err := s.fetchBrokers(ctx, client); err != nil {
+		return nil, err
+	}
+	if !slices.Contains(s.unfencedBrokers(), int32(scope)) {
+		return nil, fmt.Errorf("%v is not a serving broker: see pawl cluster nodes, or give its address with --brokers", scope)
+	}
+	return requestConfig(ctx, client.Request, scope)
+}
+
+func requestConfig(ctx context.Context, send func(context.Context, kmsg.Request) (kmsg.Response, error), scope configScope) ([]configRow, error) {
 	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: scope.resourceName(),
 	}}}
-	send := client.Request
-	if scope == wholeCluster { // over the open connection
-		send = client.SeedBrokers()[0].RetriableRequest
-	}
 	resp, err := send(ctx, req)
 	if err != nil {
 		return nil, err
