@@ -151,6 +151,9 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 	run = memoize(run)
 	first := run(seed)
 	a, known := r.lookUp(first.Name)
+	if known && r.unexaminedStops(first) != nil { // the figures lack their cost
+		return r.confirmStops(r.confirm(first, run), run)
+	}
 	var runs []Figures
 	for n, next := uint64(0), first; n < sampledSeeds; n++ {
 		if n > 0 {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 )
 
 // stopsKeyword begins a line that has the victims or an incident, and then the topics that may stop.
@@ -61,6 +63,21 @@ func (r *Ratchet) confirmStops(first Result, run func(seed uint64) Result) Resul
 	return first
 }
 
+// unexaminedStops returns the internal topics that are accepted to stop in an incident, and that its layout lacks.
+func (r *Ratchet) unexaminedStops(first Result) (topics []string) {
+	if first.harms == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range intersect(scenariofile.InternalTopics(), r.stops[first.incident.stopsKey()].topics) {
+		if _, ok := first.incident.layout.scenario.InternalTopic(name); !ok {
+			topics = append(topics, name)
+		}
+	}
+	return topics
+}
+
 // tightenStops adds the incident's line, or removes the topics that no longer stop from it.
 func (r *Ratchet) tightenStops(first Result, run func(seed uint64) Result) Result {
 	if first.harms == nil || first.Failed() {
@@ -81,7 +98,7 @@ func (r *Ratchet) tightenStops(first Result, run func(seed uint64) Result) Resul
 		stopped = sortedSet(slices.Concat(stopped, next.Stops))
 	}
 	if known {
-		stopped = intersect(a.topics, stopped)
+		stopped = intersect(a.topics, sortedSet(slices.Concat(stopped, r.unexaminedStops(first))))
 	}
 	r.mu.Lock()
 	r.stops[key] = acceptedStops{stopped, a.reason}

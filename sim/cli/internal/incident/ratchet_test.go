@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 )
 
@@ -145,6 +146,26 @@ func TestSimulatedStopsMustRecur(t *testing.T) {
 	}
 	if got := r.Check(0, stopping("a c")); !strings.HasSuffix(got.Regression, ": c") {
 		t.Errorf("a stop with every seed gave %q", got.Regression)
+	}
+}
+
+func TestTightenKeepsTheCostOfAnUnexaminedTopic(t *testing.T) {
+	stopping := func(name string, seconds float64, topics ...string) func(uint64) Result {
+		return func(seed uint64) Result {
+			r := outages(seconds)(seed)
+			r.incident, r.harms = Incident{layout: &Layout{scenario: &scenariofile.Scenario{}}, fault: "cut"}, topicsByHarm{}
+			r.Name, r.Stops = name, topics
+			return r
+		}
+	}
+	r, _ := ParseRatchet("")
+	withOffsets := stopping("x", 20, "__consumer_offsets")
+	r.Tighten(0, withOffsets)
+	for _, name := range []string{"x", "new"} { // both share a line of stops
+		r.Tighten(0, stopping(name, 1))
+		if got := r.Check(0, withOffsets); got.Failed() {
+			t.Errorf("after tightening %s without the topic: %s", name, got.Regression)
+		}
 	}
 }
 
