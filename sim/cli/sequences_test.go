@@ -125,7 +125,8 @@ events: [{at: 2s, action: isolate, nodes: [3], for: 55s}, {at: 56.9s, action: st
 	requireOutput(t, 0, "seed 1: ok\n", "run", "--scenario", file)
 }
 
-// Timeouts of five minutes stand in for a broker that fails to recover. Each case has the fault of a known limit, but not its cause.
+// Sessions that outlast the load stand in for a broker that fails to recover. Each case has the fault of a known limit, but
+// not its cause, so only the short load explains the stop. A sequence's load is never that short.
 func TestKnownLimitsExcuseNoOtherStop(t *testing.T) {
 	longtest.Skip(t)
 	for name, events := range map[string]string{
@@ -134,11 +135,11 @@ func TestKnownLimitsExcuseNoOtherStop(t *testing.T) {
 		"a full disk that is not a leader": "{at: 1s, action: fill-disk, nodes: [3]}, {at: 2s, action: pause, nodes: [4]}",
 	} {
 		file := writeScenario(t, `{zones: {a: [1, 4], b: [2, 5], c: [3, 6]}, voters: [1, 2, 3], controller-only: [1, 2, 3],
-topics: {t: {replicas: [[4, 5, 6]], min.insync.replicas: 2}}, load: {duration: 130s, rate: 1, backoff: 1s},
-settings: {broker.session.timeout.ms: 300000, pawl.session.min.timeout.ms: 300000}, events: [`+events+"]}")
+topics: {t: {replicas: [[4, 5, 6]], min.insync.replicas: 2}}, load: {duration: 25s, rate: 1, backoff: 1s},
+settings: {broker.session.timeout.ms: 30000, pawl.session.min.timeout.ms: 30000}, events: [`+events+"]}")
 		stalls := decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Stalls
-		if len(stalls) != 1 || stalls[0].Reason != "" {
-			t.Errorf("beside %s, want one stop without a reason, got %+v", name, stalls)
+		if len(stalls) != 1 || !strings.HasPrefix(stalls[0].Explain(), "the load ended") {
+			t.Errorf("beside %s, want one stop that no limit excuses, got %+v", name, stalls)
 		}
 	}
 }
