@@ -13,7 +13,6 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/internal/clientlist"
 )
 
@@ -28,11 +27,11 @@ the bytes that the brokers have received and sent on the open connections. It ne
   pawl cluster clients --node 2 --search librdkafka`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				ids, err := selectBrokers(ctx, client, cmd, node)
+				brokers, err := selectBrokers(ctx, client, cmd, node)
 				if err != nil {
 					return err
 				}
-				clients, err := listClients(ctx, client, ids, search)
+				clients, err := listClients(ctx, client, brokers, search)
 				if err != nil && len(clients) == 0 {
 					return err
 				}
@@ -46,11 +45,11 @@ the bytes that the brokers have received and sent on the open connections. It ne
 }
 
 // listClients returns the clients of the nodes, and an error if the list is incomplete.
-func listClients(ctx context.Context, client *kgo.Client, nodes []int32, search string) ([]clientlist.Client, error) {
+func listClients(ctx context.Context, client *kgo.Client, brokers brokerSet, search string) ([]clientlist.Client, error) {
 	var all []clientlist.Client
 	var err error
-	request := func() kmsg.Request { return clientlist.Request(search) }
-	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
+	request := func() *kmsg.DescribeLogDirsRequest { return clientlist.Request(search) }
+	for _, r := range brokers.describeLogDirs(ctx, client, request) {
 		var list clientlist.List
 		if r.Err == nil {
 			list, r.Err = clientlist.Parse(r.Response)

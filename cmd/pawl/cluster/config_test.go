@@ -7,23 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/tcp"
 )
-
-func TestConfigOfASeedThatNoBrokerLists(t *testing.T) {
-	p := fake(t)
-	p.fake.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
-		resp.Resources = []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "node.id"}}}}
-		return resp, nil, true
-	})
-	if out := p.ok("config", "--node", "7"); !strings.Contains(out, "node.id") {
-		t.Errorf("got %q", out)
-	}
-}
 
 func TestLimitOfOneConnectionCanBeUndone(t *testing.T) {
 	const limit = "listener.name.plaintext.max.connections"

@@ -16,7 +16,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 )
 
 // dirRow is one data directory in cluster dirs. The byte counts of its disk are -1 if unknown.
@@ -54,11 +53,11 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
   pawl cluster dirs move orders 0 --node 2 --to /mnt/disk2/pawl`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				ids, err := selectBrokers(ctx, client, cmd, node)
+				brokers, err := selectBrokers(ctx, client, cmd, node)
 				if err != nil {
 					return err
 				}
-				rows, nodesErr := describeDirs(ctx, client, ids, nil)
+				rows, nodesErr := describeDirs(ctx, client, brokers, nil)
 				markMetadataOnly(ctx, kadm.NewClient(client), rows)
 				printRows := printDirs
 				if replicas {
@@ -74,30 +73,16 @@ of log.dirs is listed only while it still has replicas, and is marked "metadata 
 	return cmd
 }
 
-// selectBrokers returns the unfenced brokers, or only node if the command has --node.
-func selectBrokers(ctx context.Context, client *kgo.Client, cmd *cobra.Command, node int32) ([]int32, error) {
-	s := &clusterState{}
-	switch err := s.fetchBrokers(ctx, client); {
-	case err != nil:
-		return nil, err
-	case !cmd.Flags().Changed("node"):
-		return s.unfencedBrokers(), nil
-	case !slices.Contains(s.unfencedBrokers(), node):
-		return nil, fmt.Errorf("node %d is down or unknown; see pawl cluster nodes", node)
-	}
-	return []int32{node}, nil
-}
-
 // describeDirs returns the directories of the nodes that respond, and the errors of the others. If
 // topics is nil, it lists all replicas.
-func describeDirs(ctx context.Context, client *kgo.Client, nodes []int32, topics []kmsg.DescribeLogDirsRequestTopic) (rows []dirRow, err error) {
+func describeDirs(ctx context.Context, client *kgo.Client, brokers brokerSet, topics []kmsg.DescribeLogDirsRequestTopic) (rows []dirRow, err error) {
 	rows = []dirRow{}
-	request := func() kmsg.Request {
+	request := func() *kmsg.DescribeLogDirsRequest {
 		req := &kmsg.DescribeLogDirsRequest{Topics: topics}
 		wire.SetTag(&req.UnknownTags, wire.TagTrashReplicas, 1)
 		return req
 	}
-	for _, r := range probe.RequestEach[*kmsg.DescribeLogDirsResponse](ctx, client, nodes, request) {
+	for _, r := range brokers.describeLogDirs(ctx, client, request) {
 		if r.Err == nil {
 			r.Err = kerr.ErrorForCode(r.Response.ErrorCode)
 		}

@@ -133,7 +133,7 @@ func (m *dirMove) start(ctx context.Context, client *kgo.Client) error {
 
 // describe returns every directory of the nodes, but only this partition's replicas.
 func (m *dirMove) describe(ctx context.Context, client *kgo.Client, nodes ...int32) ([]dirRow, error) {
-	return describeDirs(ctx, client, nodes, []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}})
+	return describeDirs(ctx, client, brokerSet{ids: nodes}, []kmsg.DescribeLogDirsRequestTopic{{Topic: m.Topic, Partitions: []int32{m.Partition}}})
 }
 
 // errNotInLogDirs returns the error for a target that cannot take replicas.

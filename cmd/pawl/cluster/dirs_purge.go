@@ -85,10 +85,11 @@ func distinctLogs(logs []straylogs.Log) []straylogs.Log {
 // send deletes logs, and returns those that remain.
 func (p *strayPurge) send(cmd *cobra.Command, a *cli.App, logs ...straylogs.Log) (remaining []straylogs.Log, err error) {
 	err = a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-		if _, err := selectBrokers(ctx, client, cmd, p.Node); err != nil {
+		brokers, err := selectBrokers(ctx, client, cmd, p.Node)
+		if err != nil {
 			return err
 		}
-		resp, err := straylogs.Request(logs...).RequestWith(ctx, client.Broker(int(p.Node)))
+		resp, err := straylogs.Request(logs...).RequestWith(ctx, cmp.Or(brokers.seed, client.Broker(int(p.Node))))
 		if err == nil {
 			remaining, err = straylogs.Remaining(resp)
 		}
