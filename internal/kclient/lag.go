@@ -15,6 +15,8 @@ type Position struct {
 	Members   []string // only a share group assigns a partition to several
 	Committed int64    // the start offset of a share group; also -1 if there is none
 	End       int64    // the high watermark
+	// HasRecords is false if the log is empty, even if it once had records.
+	HasRecords bool
 	// Lag counts the offsets that the group has yet to finish and that the log still has. Lost counts those that were
 	// deleted first, and is 0 if that is unknown.
 	Lag, Lost int64
@@ -151,6 +153,7 @@ func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 }
 
 func (p *Position) measure(groupType string, logStart int64, fetched FetchOffsets) {
+	p.HasRecords = logStart < p.End
 	switch {
 	case groupType != Share && p.Committed < 0:
 		p.Lag, _ = grouplag.Records(fetched.Of(p.consumer), logStart, p.End)

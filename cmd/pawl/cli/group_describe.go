@@ -200,7 +200,7 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 			c.Member = p.Members[0]
 		}
 		d.Partitions = append(d.Partitions, c)
-		isFromFetches := g.Type != kclient.Share && p.Committed < 0 && p.End > 0
+		isFromFetches := g.Type != kclient.Share && p.Committed < 0 && p.HasRecords
 		d.LagIncomplete = d.LagIncomplete || p.Lag < 0 || isFromFetches
 	}
 	return d, err

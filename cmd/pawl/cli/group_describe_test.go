@@ -22,10 +22,10 @@ func TestDescribedGroupMarksAnIncompleteLag(t *testing.T) {
 }
 
 func TestLagWithoutACommitIsALowerBound(t *testing.T) {
-	for _, end := range []int64{0, 500} {
-		d, err := newDescribedGroup(&kclient.Group{Positions: []*kclient.Position{{Committed: -1, End: end}}})
-		if err != nil || d.LagIncomplete != (end > 0) {
-			t.Errorf("a log that ends at %d gives %+v, %v", end, d, err)
+	for _, hasRecords := range []bool{false, true} {
+		d, err := newDescribedGroup(&kclient.Group{Positions: []*kclient.Position{{Committed: -1, End: 500, HasRecords: hasRecords}}})
+		if err != nil || d.LagIncomplete != hasRecords {
+			t.Errorf("with HasRecords %t, got %+v, %v", hasRecords, d, err)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os/exec"
@@ -13,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/internal/process"
@@ -215,4 +218,35 @@ func (r *healthyRun) visit() {
 	write("bulk-producer", 30, 900_000)
 	write("no-acks", 100, 100, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
 	together(40, func(int) { write("fleet", 1, 100) })
+}
+
+// awaitFinishedGroup is a script that waits until a group has no lag. The group cannot commit in the second partition,
+// whose records were deleted before it started.
+func (r *healthyRun) awaitFinishedGroup() {
+	const name = "finished"
+	r.CreateTopic(name, 2)
+	r.write(name, 2, 10, 1)
+	deleted, err := kadm.NewClient(r.client).DeleteRecords(r.t.Context(), kadm.Offsets{name: {1: {Topic: name, Partition: 1, At: 10}}})
+	must(r.t, errors.Join(err, deleted.Error()))
+	client := r.Client(kgo.ConsumerGroup(name), kgo.ConsumeTopics(name))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(r.t.Context(), testcluster.Timeout)
+	defer cancel()
+	for read := 0; read < 10; {
+		fetches := client.PollFetches(ctx)
+		must(r.t, fetches.Err())
+		read += fetches.NumRecords()
+	}
+	must(r.t, client.CommitUncommittedOffsets(ctx))
+	testcluster.Await(r.t, func() error {
+		var group struct {
+			Lag          int64
+			IsIncomplete bool `json:"lag_incomplete"`
+		}
+		out, err := r.Run("group", "describe", name, "--json")
+		if err = errors.Join(err, json.Unmarshal([]byte(out), &group)); err == nil && (group.Lag != 0 || group.IsIncomplete) {
+			err = fmt.Errorf("the group has not finished: %s", out)
+		}
+		return err
+	})
 }

@@ -205,6 +205,7 @@ func (r *healthyRun) workUndisturbed() {
 	}
 	r.giveJob()
 	r.visit()
+	r.awaitFinishedGroup()
 	r.verify("without faults", func(habit) bool { return false })
 	r.awaitQuiet()
 
