@@ -109,8 +109,8 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 // returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
 // must be filled in; it is sorted by topic and index.
 func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
-	wasDue, wasUnknownFrom := m.firstFetchDue, m.unknownFrom
-	m.firstFetchDue, m.unknownFrom = map[groupPartition]clock.Instant{}, map[groupPartition]int64{}
+	wasDue, wasUnreadFrom := m.firstFetchDue, m.unreadFrom
+	m.firstFetchDue, m.unreadFrom = map[groupPartition]clock.Instant{}, map[groupPartition]int64{}
 	for _, c := range commits {
 		var worst *telemetry.Partition
 		var total int64
@@ -126,14 +126,18 @@ func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, thresh
 			lag, _ := grouplag.Records(c.positions[i], p.LogStart, c.ends[i])
 			total += max(lag, 0)
 			key := groupPartition{c.Group, c.Topic, index}
-			// A group that commits what it reads has not read the records that arrive while it has no position.
-			if c.positions[i] < 0 && c.HasCommitted {
-				from, ok := wasUnknownFrom[key]
-				if !ok {
+			// A group that commits what it reads has read nothing beyond its last known position.
+			if c.Offsets[i] < 0 && c.HasCommitted {
+				from, ok := wasUnreadFrom[key]
+				if c.positions[i] > 0 {
+					from = c.positions[i]
+				} else if !ok {
 					from = c.ends[i]
 				}
-				m.unknownFrom[key] = from
-				lag, _ = grouplag.Records(from, p.LogStart, c.ends[i])
+				m.unreadFrom[key] = from
+				if c.positions[i] < 0 {
+					lag, _ = grouplag.Records(from, p.LogStart, c.ends[i])
+				}
 			}
 			if hasNotFetched := c.Offsets[i] < 0 && c.positions[i] == 0; hasNotFetched {
 				m.firstFetchDue[key] = cmp.Or(wasDue[key], m.lastTick.Add(firstFetchIntervals*m.cfg.Interval))

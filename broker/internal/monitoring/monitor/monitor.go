@@ -108,7 +108,7 @@ type Monitor struct {
 	election    alert.Election // chooses the notifier
 
 	firstFetchDue map[groupPartition]clock.Instant // see firstFetchIntervals
-	unknownFrom   map[groupPartition]int64         // the high watermark when a group's position became unknown
+	unreadFrom    map[groupPartition]int64         // without a commit: the last known position, or else the first high watermark
 
 	// The state is saved at saveAt, or sooner if the hash of the notification log differs from savedDigest.
 	saveAt      clock.Instant

@@ -204,8 +204,9 @@ func TestMemberHasTimeForItsFirstFetch(t *testing.T) {
 func TestNewRecordsAreLagWhereAGroupHasNoPosition(t *testing.T) {
 	c := newCluster(t, 2)
 	leader := c.nodes[3]
+	position := int64(-1)
 	leader.cfg.Progress = func(_ string, index int32, _ uint64) (int64, int64) {
-		return -1, leader.sample.Partitions[index].HighWatermark
+		return position, leader.sample.Partitions[index].HighWatermark
 	}
 	for i := range int32(2) {
 		p := telemetry.Partition{Topic: "orders", Index: i, Leader: true, HighWatermark: 150_000, RetentionBytes: -1, RetentionMillis: -1}
@@ -223,6 +224,17 @@ func TestNewRecordsAreLagWhereAGroupHasNoPosition(t *testing.T) {
 	if p := c.problem(health.ConsumerLag); !strings.Contains(p.Text, "at least 100001 records") {
 		t.Errorf("%+v", p)
 	}
+
+	// A member that fetches and then leaves keeps its backlog.
+	c.nodes[1].sample.Groups = c.nodes[1].sample.Groups[:1]
+	position = 100
+	c.expect(long, `consumer-lag/group "stopped" resolved`)
+	position = -1
+	c.expect(long)
+	position = leader.sample.Partitions[1].HighWatermark
+	c.expect(long, `consumer-lag/group "hung" resolved`)
+	position = -1
+	c.expect(long)
 }
 
 func TestAbandonedGroupsDoNotDisplaceTheLagAlertOfALiveOne(t *testing.T) {
