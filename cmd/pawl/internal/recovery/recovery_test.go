@@ -163,6 +163,11 @@ func TestStandbysMayTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, c := newModel(habits{partitions: 1, instances: 2, commitRecords: 1})
 		m.hasLeft = 1
+		c.Observe = func() Snapshot {
+			s := m.observe()
+			s.Instances[0].IsMember = true // a static member sends no LeaveGroup
+			return s
+		}
 		c.Calibrate(t.Context())
 		for fault := range 3 {
 			m.hasLeft, m.Partitions[0].Reader = m.Partitions[0].Reader, m.hasLeft

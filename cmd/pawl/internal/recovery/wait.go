@@ -43,10 +43,11 @@ func (w *wait) poll() {
 	}
 }
 
-// membersAt counts the current processes that were in their groups at a time. Standbys that take turns count once.
+// membersAt counts the current processes that were in their groups at a time. Standbys that take turns count once,
+// even if they leave without a request, as static members do.
 func (w *wait) membersAt(t time.Duration) (count int) {
 	for _, i := range w.now.Instances {
-		if i.HasJoined && i.Joined <= t && (i.IsMember || t <= i.Confirmed) {
+		if i.HasJoined && i.Joined <= t && t <= i.Confirmed {
 			count++
 		}
 	}

@@ -3,6 +3,7 @@ package relay
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -11,7 +12,7 @@ type Activity struct {
 	Wrote       time.Duration // a Produce, or a commit of new offsets
 	Fetched     time.Duration // a fetch that returned records
 	Confirmed   time.Duration // a heartbeat, SyncGroup or commit, which confirms its membership of a group
-	Joined      time.Duration // the first heartbeat or SyncGroup since it last left its group
+	Joined      time.Duration // the first heartbeat or SyncGroup since it last left its group or was removed
 	IsMember    bool          // it has not left its group or failed a heartbeat since Confirmed
 	WriteFailed bool          // its last Produce has not succeeded
 	hasLeft     bool          // since Joined
@@ -28,7 +29,8 @@ func (a *Activity) noteOutcome(req *Request) {
 	succeeded := req.ErrorCode == 0
 	switch req.Key {
 	case kmsg.Heartbeat, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat:
-		a.IsMember, a.hasLeft = succeeded && !req.leaves, a.hasLeft || req.leaves
+		a.IsMember = succeeded && !req.leaves
+		a.hasLeft = a.hasLeft || req.leaves || req.ErrorCode == kerr.UnknownMemberID.Code
 		if a.IsMember && (a.Joined == 0 || a.hasLeft) {
 			a.Joined, a.hasLeft = req.Time, false
 		}
