@@ -10,6 +10,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -210,7 +211,11 @@ func (s *store) decodeJKS(data []byte) error {
 	}
 	jks := keystore.New(keystore.WithOrderedAliases())
 	if err := jks.Load(bytes.NewReader(data), []byte(s.password)); err != nil {
-		return passwordError{fmt.Errorf("wrong password or corrupt JKS store: %w", err)}
+		err = fmt.Errorf("wrong password or corrupt JKS store: %w", err)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return err // no password opens a truncated store
+		}
+		return passwordError{err}
 	}
 
 	var errs []error

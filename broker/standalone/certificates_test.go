@@ -47,6 +47,7 @@ func TestRestartIsUnsafeWithAKeyStoreThatPreventsAStart(t *testing.T) {
 	}{
 		"renewed":             {"127.0.0.1:0", string(ca.Issue("node").PEM()), true},
 		"mismatched":          {"", mismatched, false},
+		"truncated JKS":       {"", "\xfe\xed\xfe\xed\x00\x00\x00\x02\x00\x00\x00\x01", false},
 		"expired for clients": {"", expired, true},
 		"expired for peers":   {"127.0.0.1:0", expired, false},
 	} {
