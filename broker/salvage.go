@@ -48,7 +48,7 @@ func (n *Node) logSalvage(rec *storage.Recovered, dir string) {
 	switch {
 	case rec.SalvageDir == journaldir.AwaitedDir:
 		n.log(slog.LevelWarn, "the journal volume lacks this node's intact journal, so a new one is in the data directory", slog.String("log_dir", dir),
-			slog.String("advice", "mount the right volume and restart the node; if that is lost, restart the node once its replicas are in sync"))
+			slog.String("advice", "mount the right volume, check it for read errors, and restart the node; if that is lost, restart the node once its replicas are in sync"))
 	case rec.SalvageDir != "" && rec.SalvageCause == nil:
 		n.log(slog.LevelInfo, "restored the logs from the journal that has returned", slog.String("log_dir", dir))
 	}

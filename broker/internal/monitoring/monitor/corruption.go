@@ -25,7 +25,7 @@ func corruptReplicas(v *view) (problems []health.Problem) {
 			p.Text = "the replica is corrupt and offline"
 		}
 		if replica.Repair == telemetry.RepairAwaitsJournal { // one cause for all of the node's replicas
-			p.Cause = fmt.Sprintf("node %d has started without its journal: the volume is not mounted, or is empty, stale or corrupt", v.Node)
+			p.Cause = fmt.Sprintf("node %d has started without its journal: the volume is not mounted, or is empty, stale, corrupt or unreadable", v.Node)
 			p.Evidence = []string{replica.Corruption}
 		}
 		next := corruptionAdvice(v, replica)
