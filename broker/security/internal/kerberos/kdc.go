@@ -40,7 +40,7 @@ type kdcClient struct {
 
 var (
 	errNoKDC          = errors.New("cannot reach a KDC")
-	errPrimaryRejects = errors.New("that KDC is the primary")
+	errPrimaryRejects = errors.New("that KDC is the primary, or the only one listed")
 )
 
 // rejectionCode returns the error code with which a KDC has responded, or zero.
