@@ -152,7 +152,7 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 	first := run(seed)
 	a, known := r.lookUp(first.Name)
 	if known && r.unexaminedStops(first) != nil { // the figures lack their cost
-		return r.confirmStops(r.confirm(first, run), run)
+		return r.confirmStops(r.tightenStops(r.confirm(first, run), run), run)
 	}
 	var runs []Figures
 	for n, next := uint64(0), first; n < sampledSeeds; n++ {

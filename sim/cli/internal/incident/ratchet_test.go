@@ -160,11 +160,14 @@ func TestTightenKeepsTheCostOfAnUnexaminedTopic(t *testing.T) {
 	}
 	r, _ := ParseRatchet("")
 	withOffsets := stopping("x", 20, "__consumer_offsets")
-	r.Tighten(0, withOffsets)
+	r.Tighten(0, stopping("x", 20, "__consumer_offsets", "repaired"))
 	for _, name := range []string{"x", "new"} { // both share a line of stops
 		r.Tighten(0, stopping(name, 1))
 		if got := r.Check(0, withOffsets); got.Failed() {
 			t.Errorf("after tightening %s without the topic: %s", name, got.Regression)
+		}
+		if strings.Contains(r.String(), "repaired") {
+			t.Errorf("tightening %s kept a topic that no longer stops:\n%s", name, r)
 		}
 	}
 }
