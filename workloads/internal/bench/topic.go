@@ -6,12 +6,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
@@ -249,7 +251,8 @@ func (d *deployment) deleteTopics(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil {
+		// The client repeats a request that has timed out, and may then find the topic deleted.
+		if _, err := t.admin.DeleteTopic(ctx, t.name); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return fmt.Errorf("delete topic %s: %w", t.name, err)
 		}
 		checkDeleted := func() error {
