@@ -52,7 +52,7 @@ var presets = map[string]map[string]string{
 		"jvm-warmup":      "10m",
 	},
 	"steady": {
-		"rows":          "production,production-light",
+		"rows":          "production",
 		"steady":        "true",
 		"slow-rounds":   "3",
 		"rate-duration": "10m",

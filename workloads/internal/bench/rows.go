@@ -236,6 +236,6 @@ func allRows() []row {
 
 		// The row with the most requests comes first, because it warms Kafka soonest.
 		productionRow("production-single", 10, 1),
-		productionRow(results.ProductionRow, productionRatePercent, javaPollRecords), productionRow(results.LightProductionRow, 50, javaPollRecords),
+		productionRow(results.ProductionRow, productionRatePercent, javaPollRecords), productionRow("production-light", 50, javaPollRecords),
 	}
 }

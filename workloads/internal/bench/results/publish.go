@@ -7,11 +7,8 @@ import (
 	"strings"
 )
 
-// The rows from which the manual's sizing table is derived. They differ only in their rates.
-const (
-	ProductionRow      = "production"
-	LightProductionRow = "production-light"
-)
+// ProductionRow is the row from which the manual's sizing table is derived.
+const ProductionRow = "production"
 
 // roundsNeeded returns how many clean rounds a row needs to be published.
 func (s *Set) roundsNeeded(row string) int {
@@ -77,33 +74,17 @@ func (s *Set) Page() (string, error) {
 }
 
 // SizingHeader begins the table of Sizing.
-const SizingHeader = "| MB/s produced | cores of each node | MiB of each node | basis |\n|---|---|---|---|\n"
+const SizingHeader = "| MB/s produced | cores of each node | MiB of each node |\n|--:|--:|--:|\n"
 
-// Sizing returns a table of what a node needs, from the straight line through the two production rows.
+// Sizing returns a table of what a node needs in ProductionRow.
 func (s *Set) Sizing() (string, error) {
-	type point struct{ rate, cores, mib float64 }
-	var points []point
-	for _, name := range []string{LightProductionRow, ProductionRow} {
-		const nodes = 3
-		figure := func(m Metric) Figure { return s.Figure(name, Defaults.Contender(Pawl), m) }
-		cpu, rate := figure(MachineCPUSecondsPerGB), figure(MBPerSecond).Median
-		if cpu.Rounds < s.roundsNeeded(name) {
-			return "", fmt.Errorf("the row %s has %d clean rounds, and needs %d", name, cpu.Rounds, s.roundsNeeded(name))
-		}
-		points = append(points, point{rate, cpu.Median * rate / 1000 / nodes, figure(PeakMiB).Median / nodes})
+	const nodes = 3
+	figure := func(m Metric) Figure { return s.Figure(ProductionRow, Defaults.Contender(Pawl), m) }
+	cpu, rate := figure(MachineCPUSecondsPerGB), figure(MBPerSecond).Median
+	if needed := s.roundsNeeded(ProductionRow); cpu.Rounds < needed {
+		return "", fmt.Errorf("the row %s has %d clean rounds, and needs %d", ProductionRow, cpu.Rounds, needed)
 	}
-	low, high, text := points[0], points[1], SizingHeader
-	for _, rate := range []float64{10, 100} {
-		// Noise must not make a higher rate look cheaper.
-		estimate := func(a, b float64) float64 { return a + max(b-a, 0)*(rate-low.rate)/(high.rate-low.rate) }
-		basis := "interpolated"
-		if rate < low.rate || rate > high.rate {
-			basis = "**extrapolated**"
-		}
-		text += fmt.Sprintf("| %.0f | %.1f | %.0f | %s from %.1f and %.1f MB/s |\n",
-			rate, estimate(low.cores, high.cores), estimate(low.mib, high.mib), basis, low.rate, high.rate)
-	}
-	return text, nil
+	return SizingHeader + fmt.Sprintf("| %.0f | %.1f | %.0f |\n", rate, cpu.Median*rate/1000/nodes, figure(PeakMiB).Median/nodes), nil
 }
 
 // maxCPUGrowth is the ratio to the baseline's CPU time that CheckCPU tolerates.

@@ -39,8 +39,8 @@ func TestOnlyCleanRoundsArePublished(t *testing.T) {
 }
 
 func TestSizing(t *testing.T) {
-	got, err := newSet().addRounds(LightProductionRow, 5, 1, 0).addRounds(ProductionRow, 20, 1, 0).Sizing()
-	want := SizingHeader + "| 10 | 0.2 | 110 | interpolated from 5.0 and 20.0 MB/s |\n| 100 | 2.0 | 200 | **extrapolated** from 5.0 and 20.0 MB/s |\n"
+	got, err := newSet().addRounds(ProductionRow, 20, 1, 0).Sizing()
+	want := SizingHeader + "| 20 | 0.4 | 120 |\n"
 	if got != want {
 		t.Errorf("got %v:\n%s\nwant:\n%s", err, got, want)
 	}
@@ -61,7 +61,7 @@ func TestCheckCPU(t *testing.T) {
 
 func TestOnlyLongRoundsMayBeFew(t *testing.T) {
 	for seconds, want := range map[float64]bool{599: false, 600: true} {
-		s := newSet().addRounds(LightProductionRow, 5, 1, 0).addRounds(ProductionRow, 20, 1, 2)
+		s := newSet().addRounds("other", 5, 1, 0).addRounds(ProductionRow, 20, 1, 2)
 		s.Rows[1].RoundSeconds = seconds
 		if _, err := s.Sizing(); (err == nil) != want {
 			t.Errorf("sizing from three rounds of %v s: %v", seconds, err)
