@@ -89,7 +89,10 @@ func (p *strayPurge) send(cmd *cobra.Command, a *cli.App, logs ...straylogs.Log)
 		if err != nil {
 			return err
 		}
-		resp, err := straylogs.Request(logs...).RequestWith(ctx, cmp.Or(brokers.seed, client.Broker(int(p.Node))))
+		if brokers.seed != nil {
+			return fmt.Errorf("node %d is not a serving broker, so its metadata may be stale; see pawl cluster nodes", p.Node)
+		}
+		resp, err := straylogs.Request(logs...).RequestWith(ctx, client.Broker(int(p.Node)))
 		if err == nil {
 			remaining, err = straylogs.Remaining(resp)
 		}

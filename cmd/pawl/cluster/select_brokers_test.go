@@ -38,4 +38,5 @@ func TestCommandsReachASeedThatNoBrokerLists(t *testing.T) {
 		}
 		p.refused(cli.ExitFailure, "see pawl cluster nodes", command, "--node", "8")
 	}
+	p.refused(cli.ExitFailure, "its metadata may be stale", "dirs", "purge", "--node", "7", "--yes")
 }
