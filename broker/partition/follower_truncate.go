@@ -230,6 +230,9 @@ func (f *follower) rollBackProducers(p *local.Partition, j job.Truncate, res job
 		return err
 	}
 	replayProducers(&state, res.View, res.After, max(j.Committed, res.View.Start()), at.Now)
+	if len(res.After) > 0 {
+		state.TrimRebuilt(res.After[0].BaseOffset)
+	}
 	p.Producers = state
 	return nil
 }

@@ -116,6 +116,33 @@ func TestGeneratedTruncationsBelowTheLogStart(t *testing.T) {
 	}, "lower log start")
 }
 
+// A truncation rebuilds the producers from only some of their batches, and the next one reaches the others.
+func TestGeneratedRepeatedTruncations(t *testing.T) {
+	statetest.Check(t, 4, func(c *statetest.Case) {
+		f := newForks(c, false, "delete")
+		former, lastID := f.nodes[0], statetest.Between(c, 0, forkProducers-1)
+		for _, n := range slices.Backward(f.nodes) {
+			for range 1 + c.IntN(20) {
+				f.write(statetest.Between(c, 0, lastID))
+			}
+			f.catchUp(n)
+			if c.OneIn(2) {
+				f.commit()
+			}
+		}
+		for i, n := range f.nodes[1:] {
+			if c.OneIn(2) {
+				former.checkpoint()
+				f.restart(former)
+			}
+			c.Reached("rebuild before another truncation", i == 0 && !former.partition().Producers.CanTruncate(n.log.end()))
+			f.elect(n)
+			f.catchUp(former)
+			f.check()
+		}
+	}, "rebuild before another truncation")
+}
+
 func TestEmptiedFollowerKeepsOnlyVerifiableProducers(t *testing.T) {
 	statetest.Check(t, 1, func(c *statetest.Case) {
 		f := newForks(c, true, "delete")

@@ -77,7 +77,7 @@ type batchMetadata struct {
 // producerEntry is the state of one producer: its recent data batches and transaction markers.
 //
 // Invariant: batches and markers ascend by offset, and are not both empty. They hold at least the last
-// MaxCachedBatches committed batches, the last committed marker, and everything uncommitted.
+// MaxCachedBatches committed batches, the last committed marker, and everything uncommitted, less what TrimRebuilt drops.
 type producerEntry struct {
 	batches    []batchMetadata
 	markers    []marker
@@ -187,6 +187,19 @@ func (s *State) SetHighWatermark(end record.Offset) {
 func (s *State) Trim() {
 	for _, id := range s.producers.matching(func(e *producerEntry) bool { return len(e.batches) > MaxCachedBatches || len(e.markers) > 1 }) {
 		s.producers.edit(id).trim(s.highWatermark)
+	}
+}
+
+// TrimRebuilt ends a replay that was sure to include only each producer's last MaxCachedBatches from an offset on. It
+// drops the batches before those, which may have gaps, so that a truncation cannot make them the last ones.
+func (s *State) TrimRebuilt(from record.Offset) {
+	mayHaveGaps := func(e *producerEntry) bool {
+		older := len(e.batches) - MaxCachedBatches
+		return older >= 0 && e.batches[older].baseOffset >= from
+	}
+	for _, id := range s.producers.matching(mayHaveGaps) {
+		e := s.producers.edit(id)
+		e.batches, e.trimmed = slices.Delete(e.batches, 0, len(e.batches)-MaxCachedBatches), true
 	}
 }
 
