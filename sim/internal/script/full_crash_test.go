@@ -211,6 +211,45 @@ func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 	requireViolation(t, "ISR and ELR have all committed records", restore(true))
 }
 
+func TestOnlyAPowerCutExcusesLostUnsyncedRecords(t *testing.T) {
+	electWithoutLeader := func(cutsPower bool) func(*env) {
+		return func(e *env) {
+			e.config.MinISR, e.config.Commit, e.config.Timing.RecoveryWaitMillis = 2, swarm.QuorumByDefault, 1000
+			e.boot(4, 1, metadata.Config{Name: metadata.CommitConfig, Value: "quorum"}, metadata.Config{Name: "pawl.flush", Value: "os"})
+			e.Check.AllowUnsyncedAppends(firstPartition)
+			e.create(topic, 1, 2, 3, 4)
+			e.produce(acksAll, message{})
+			e.RunFor(time.Second)
+			old3, old4 := e.Machine(3).Disk.Contents(), e.Machine(4).Disk.Contents()
+			const written = 30
+			for range written - 1 {
+				e.produce(acksAll, message{})
+			}
+			if cutsPower {
+				for _, m := range e.Machines[2:] {
+					m.HeldDown = true
+					m.PowerOff()
+				}
+			}
+			e.kill(2, 3, 4)
+			if !cutsPower {
+				e.Machine(3).ReplaceFiles(0, old3)
+				e.Machine(4).ReplaceFiles(0, old4)
+			}
+			e.settle()
+			e.start(3, 4)
+			e.await("a follower leads", func() bool { return !e.isLeaderless() })
+			e.settle()
+			e.require(e.replica(e.partition().Leader).LogEnd < written, "the followers have lost nothing")
+			e.require(e.partition().MayHaveLost(0), "the last leader may discard its records")
+			e.start(2)
+			e.await("the last leader sets its records aside and rejoins", func() bool { return e.inSync(2) })
+		}
+	}
+	mustPlay(t, electWithoutLeader(true))
+	requireViolation(t, "unsynced records survive while a replica has them", electWithoutLeader(false))
+}
+
 func TestBrokersThatFailTogetherStayEligible(t *testing.T) {
 	for _, crash := range []func(*cluster.Machine){(*cluster.Machine).Kill, (*cluster.Machine).PowerOff} {
 		mustPlay(t, func(e *env) {
