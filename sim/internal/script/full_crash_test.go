@@ -1,6 +1,7 @@
 package script
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -181,6 +182,18 @@ func TestStoppedPartitionIsAViolationOnlyWithEnoughReplicas(t *testing.T) {
 	mustPlay(t, stall(3, 4))
 }
 
+// hideLogReports drops the heartbeats in which some nodes describe their logs for an election.
+func (e *env) hideLogReports(nodes ...node) {
+	e.Intercept = func(r cluster.PeerRequest) bool {
+		const tagLogs = wire.FirstTag + 70 // candidate.TagLogs
+		heartbeat, ok := r.Body.(*kmsg.BrokerHeartbeatRequest)
+		if ok {
+			_, ok = wire.GetTagBytes(&heartbeat.UnknownTags, tagLogs)
+		}
+		return ok && slices.Contains(nodes, r.From.NodeID())
+	}
+}
+
 func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 	restore := func(hidesReports bool) func(*env) {
 		return func(e *env) {
@@ -195,13 +208,8 @@ func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 			e.settle()
 			e.kill(2, 4)
 			e.Machine(2).ReplaceFiles(0, old)
-			e.Intercept = func(r cluster.PeerRequest) bool {
-				const tagLogs = wire.FirstTag + 70 // candidate.TagLogs
-				heartbeat, ok := r.Body.(*kmsg.BrokerHeartbeatRequest)
-				if ok {
-					_, ok = wire.GetTagBytes(&heartbeat.UnknownTags, tagLogs)
-				}
-				return ok && hidesReports && r.From.NodeID() == 3
+			if hidesReports {
+				e.hideLogReports(3)
 			}
 			e.start(2, 3)
 			e.await("the ineligible replica leads", func() bool { return e.partition().Leader == 3 })
@@ -211,33 +219,37 @@ func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 	requireViolation(t, "ISR and ELR have all committed records", restore(true))
 }
 
-func TestOnlyAPowerCutExcusesLostUnsyncedRecords(t *testing.T) {
-	electWithoutLeader := func(cutsPower bool) func(*env) {
+func TestOnlyPowerCutsExcuseLostUnsyncedRecords(t *testing.T) {
+	followers := []node{3, 4, 5, 6}
+	electWithoutLeader := func(poweredOff, restored []node) func(*env) {
 		return func(e *env) {
 			e.config.MinISR, e.config.Commit, e.config.Timing.RecoveryWaitMillis = 2, swarm.QuorumByDefault, 1000
-			e.boot(4, 1, metadata.Config{Name: metadata.CommitConfig, Value: "quorum"}, metadata.Config{Name: "pawl.flush", Value: "os"})
+			e.boot(6, 1, metadata.Config{Name: metadata.CommitConfig, Value: "quorum"}, metadata.Config{Name: "pawl.flush", Value: "os"})
 			e.Check.AllowUnsyncedAppends(firstPartition)
-			e.create(topic, 1, 2, 3, 4)
+			e.create(topic, 1, 2, 3, 4, 5, 6)
 			e.produce(acksAll, message{})
 			e.RunFor(time.Second)
-			old3, old4 := e.Machine(3).Disk.Contents(), e.Machine(4).Disk.Contents()
+			var restores []func()
+			for _, n := range restored {
+				old := e.Machine(n).Disk.Contents()
+				restores = append(restores, func() { e.Machine(n).ReplaceFiles(0, old) })
+			}
 			const written = 30
 			for range written - 1 {
 				e.produce(acksAll, message{})
 			}
-			if cutsPower {
-				for _, m := range e.Machines[2:] {
-					m.HeldDown = true
-					m.PowerOff()
-				}
+			e.RunFor(100 * time.Millisecond)
+			for _, n := range poweredOff {
+				e.Machine(n).HeldDown = true
+				e.Machine(n).PowerOff()
 			}
-			e.kill(2, 3, 4)
-			if !cutsPower {
-				e.Machine(3).ReplaceFiles(0, old3)
-				e.Machine(4).ReplaceFiles(0, old4)
+			e.kill(2, 3, 4, 5, 6)
+			for _, restore := range restores {
+				restore()
 			}
 			e.settle()
-			e.start(3, 4)
+			e.hideLogReports(without(without(followers, poweredOff...), restored...)...)
+			e.start(followers...)
 			e.await("a follower leads", func() bool { return !e.isLeaderless() })
 			e.settle()
 			e.require(e.replica(e.partition().Leader).LogEnd < written, "the followers have lost nothing")
@@ -246,8 +258,9 @@ func TestOnlyAPowerCutExcusesLostUnsyncedRecords(t *testing.T) {
 			e.await("the last leader sets its records aside and rejoins", func() bool { return e.inSync(2) })
 		}
 	}
-	mustPlay(t, electWithoutLeader(true))
-	requireViolation(t, "unsynced records survive while a replica has them", electWithoutLeader(false))
+	mustPlay(t, electWithoutLeader(followers, nil))
+	requireViolation(t, "unsynced records survive while a replica has them", electWithoutLeader(nil, followers))
+	requireViolation(t, "ISR and ELR have all committed records", electWithoutLeader(followers[1:], nil))
 }
 
 func TestBrokersThatFailTogetherStayEligible(t *testing.T) {

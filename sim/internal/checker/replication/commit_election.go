@@ -22,10 +22,7 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 	if topic, ok := c.meta.Newest().TopicByID(p.Topic); ok {
 		name.Topic = topic.OriginalName()
 	}
-	// The recovery wait has expired beside replicas that may have lost unsynced records. While the last leader is absent,
-	// the controller does not mark this election as unclean, so that the last leader keeps what the winner lacks.
-	trustsUnsynced := old.Quorum.LostUnsynced && p.UnverifiedEpoch > old.UnverifiedEpoch
-	if !isUncleanElection(old, p) && !trustsUnsynced {
+	if !isUncleanElection(old, p) && !c.losesUnsynced(old, p) {
 		losesRecords := c.permitsLoss(name, old, p)
 		if losesRecords {
 			c.uncleanAllowed[name] = true // the partition now has two histories

@@ -21,6 +21,24 @@ func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Par
 	if !c.documentedLossAllowed || p.Leader == metadata.NoNode || !slices.ContainsFunc(p.Replicas, isAltered) {
 		return false
 	}
+	isLost, isHeld := c.firstLoss(p)
+	trustsOneReplica := c.uncleanAllowed[name] || len(old.ELR) == 1 && c.meta.Newest().EffectiveMinISR(p) == 1
+	return isLost && (trustsOneReplica || p.UnverifiedEpoch > old.UnverifiedEpoch && !isHeld)
+}
+
+// losesUnsynced reports whether the recovery wait has expired beside replicas that may have lost unsynced records, and the
+// leader lacks a committed record that no running replica has. While the last leader is absent, the controller does not mark
+// such an election as unclean, so that the last leader keeps its records.
+func (c *commitChecker) losesUnsynced(old, p *metadata.Partition) bool {
+	if !old.Quorum.LostUnsynced || p.UnverifiedEpoch <= old.UnverifiedEpoch || p.Leader == metadata.NoNode {
+		return false
+	}
+	isLost, isHeld := c.firstLoss(p)
+	return isLost && !isHeld
+}
+
+// firstLoss reports whether the leader lacks a committed batch, and whether a running replica has the first such batch.
+func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost, isHeld bool) {
 	id, image := storage.LogID{Topic: p.Topic, Partition: p.Index}, c.meta.Newest()
 	era := c.partitionModel(id).newestEra()
 	has := func(node metadata.NodeID, e batchEntry) bool {
@@ -28,14 +46,12 @@ func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Par
 	}
 	firstLost := slices.IndexFunc(era.committed, func(e batchEntry) bool { return !has(p.Leader, e) })
 	if firstLost < 0 {
-		return false
+		return false, false
 	}
-	isHeld := slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
+	return true, slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
 		b, ok := image.Broker(node)
 		return ok && b.Active() && !c.nodes[node-1].recovering && has(node, era.committed[firstLost])
 	})
-	trustsOneReplica := c.uncleanAllowed[name] || len(old.ELR) == 1 && image.EffectiveMinISR(p) == 1
-	return trustsOneReplica || p.UnverifiedEpoch > old.UnverifiedEpoch && !isHeld
 }
 
 // noteLostELR permits a partition with min.insync.replicas=1 to stay offline if its last eligible replica has lost its disk.
