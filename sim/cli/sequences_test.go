@@ -83,6 +83,20 @@ events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, 
 	}
 }
 
+func TestOfflineLeaderCountsAsReportedOnlyAfterAnUncleanElection(t *testing.T) {
+	longtest.Skip(t)
+	file := writeScenario(t, `{zones: {a: [1, 2, 3]}, voters: [1, 2, 3], load: {duration: 110s, rate: 1, backoff: 1s},
+topics: {unclean: {replicas: [[1, 2]], min.insync.replicas: 1, unclean.leader.election.enable: true}, clean: {replicas: [[1]], min.insync.replicas: 1}},
+events: [{at: 2s, action: kill, nodes: [1], for: 3s}, {at: 2s, action: kill, nodes: [2]}, {at: 3s, action: unmount-journal, nodes: [1]}]}`)
+	hiddenFrom := map[string]string{}
+	for _, stall := range decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Stalls {
+		hiddenFrom[stall.Subject] = stall.HiddenFrom
+	}
+	if want := map[string]string{"unclean-0": "", "clean-0": "the metrics"}; !reflect.DeepEqual(hiddenFrom, want) {
+		t.Errorf("the stopped partitions are hidden from %q, want %q", hiddenFrom, want)
+	}
+}
+
 // In 327, a handover is repeated just after an abandoned one. In 519, large packets pass again while none is waiting.
 func TestSequencesThatHaveFailed(t *testing.T) {
 	longtest.Skip(t)

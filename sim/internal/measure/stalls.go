@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 // ResumeWithin is the time after the last event in which clients resume at the default timeouts: two recovery waits,
@@ -128,7 +129,8 @@ func (r *run) stallReason(name history.Partition) StallReason {
 }
 
 // hiddenFrom requires that every healthy node reports a problem that affects clients, and that one of Kafka's usual
-// alerts would fire: on ActiveControllerCount, OfflinePartitionsCount or UnderMinIsrPartitionCount, or a full disk.
+// alerts would fire: on ActiveControllerCount, OfflinePartitionsCount or UnderMinIsrPartitionCount, or a full disk. An
+// unclean election may choose an offline log as a last resort, which OfflineReplicaCount and pawl_corrupt_replicas then show.
 func (r *run) hiddenFrom(name history.Partition) string {
 	affectsClients := func(p health.Problem) bool { return p.AffectsClients }
 	for _, m := range r.Machines {
@@ -145,8 +147,12 @@ func (r *run) hiddenFrom(name history.Partition) string {
 	if p.Leader == metadata.NoNode || len(p.ISR) < image.EffectiveMinISR(p) {
 		return ""
 	}
-	if leader := r.Machine(p.Leader).Node; leader != nil && leader.Table().Disk().Full {
-		return ""
+	if leader := r.Machine(p.Leader).Node; leader != nil {
+		replica, _ := leader.Table().Glance(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		isLastResort := p.Recovering && replica.Damage != nil && replica.Repairing
+		if isLastResort || leader.Table().Disk().Full {
+			return ""
+		}
 	}
 	return "the metrics"
 }
