@@ -165,6 +165,11 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		h.completeNow(h.bySession[s], at, out)
 	}
 	var ended session.Out
+	// After it reports a corrupt log, a follower must fetch the partition again before it can join the ISR. The report may come late
+	// from an old connection, and the follower's current session would never name an idle partition again.
+	if f.peer != wire.NoPeer && body.SessionEpoch == 0 && reportsCorruptLog(body) {
+		h.sessions.CloseFollower(f.peer, &ended)
+	}
 	s, err := h.sessions.Begin(body, f.peer, at.Now, &ended)
 	h.failEndedSessions(&ended, out)
 	if err != nil {
@@ -189,6 +194,11 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 		return
 	}
 	h.tryComplete(f, at, out)
+}
+
+func reportsCorruptLog(req *kmsg.FetchRequest) bool {
+	isCorrupt := func(p kmsg.FetchRequestTopicPartition) bool { return record.Offset(p.FetchOffset) == corruptLogOffset }
+	return slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return slices.ContainsFunc(t.Partitions, isCorrupt) })
 }
 
 // newFetch returns the state of a request that has just arrived, without its session.
