@@ -135,7 +135,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	if prefersObjects {
 		p.Rare.Hold = local.LeaderHold{Epoch: state.LeaderEpoch, Decided: true}
 	}
-	t.leaderResets.check(p, &replicaOut, at, out)
+	t.leaderResets.check(p, before, &replicaOut, at, out)
 	if prefersObjects {
 		t.deletions.advanceStart(p, min(p.RemoteLog().End(), p.Replica.HighWatermark()), out)
 	}

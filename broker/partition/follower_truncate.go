@@ -194,7 +194,7 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 	f.MarkChanged(p)
 	f.table.propagateHighWatermark(p)
 	f.appendDeferred(deferred, p, &replicaOut, at, out)
-	f.table.leaderResets.check(p, &replicaOut, at, out)
+	f.table.leaderResets.check(p, before, &replicaOut, at, out)
 	f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	f.updatePosition(p, at, out)
 	if err != nil { // the producer state could not be rebuilt
@@ -212,7 +212,7 @@ func (f *follower) truncationFailed(p *local.Partition, before observedState, er
 	if p.Replica.Leading() {
 		f.table.leaderResets.retryAt = at.Now.Add(followerBackoff)
 	}
-	f.table.leaderResets.check(p, &replicaOut, at, out)
+	f.table.leaderResets.check(p, before, &replicaOut, at, out)
 	f.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	f.updatePosition(p, at, out)
 	f.table.repairer.TruncationFailed(p, err, at, out)

@@ -50,9 +50,20 @@ func continuesRemoteLog(p *local.Partition) bool {
 	return epoch == record.NoEpoch || epoch == r.EpochOf(remote.End()-1)
 }
 
+// provenEnd returns the offset below which the epochs of the remote log's objects prove that the local log matches it.
+func provenEnd(p *local.Partition) (proven record.Offset) {
+	for _, o := range p.RemoteLog().Objects {
+		end := p.Replica.CommonEnd(replica.Divergence{Epoch: o.LastEpoch, End: o.Next})
+		if o.LastEpoch != record.NoEpoch && p.Replica.EpochOf(end-1) == o.LastEpoch {
+			proven = end
+		}
+	}
+	return proven
+}
+
 // check begins or cancels the reset of a partition. It must follow everything that lets a replica serve as the leader,
-// and precede Table.applyReplicaOutput.
-func (lr *leaderResets) check(p *local.Partition, replicaOut *replica.Out, at Moment, out *Out) {
+// and precede Table.applyReplicaOutput, which gets the same before.
+func (lr *leaderResets) check(p *local.Partition, before observedState, replicaOut *replica.Out, at Moment, out *Out) {
 	leads := p.Replica.Leading() && p.OfflineErr == nil && (p.IsTiered() || p.RemoteLog() != nil) && lr.leadsInImage(p)
 	needed := leads && (lr.holds(p) || !continuesRemoteLog(p))
 	switch waiting := slices.Contains(lr.waiting, p); {
@@ -66,6 +77,11 @@ func (lr *leaderResets) check(p *local.Partition, replicaOut *replica.Out, at Mo
 	case needed && !p.Truncating:
 		p.EnsureRare().ProducerReadFailures = 0
 		p.Replica.ResetLeader()
+		// A leader that is alone in the ISR has just committed its whole log. Only an operator's choice overrules the
+		// remote log.
+		if !continuesRemoteLog(p) && !p.Rare.Hold.Chosen {
+			p.Replica.LimitHighWatermark(max(before.highWatermark, provenEnd(p)))
+		}
 		p.Truncating = true
 		lr.waiting = append(lr.waiting, p)
 		lr.table.tier.Check(p.LogID())
@@ -102,7 +118,7 @@ func (lr *leaderResets) recheck(p *local.Partition, at Moment, out *Out) {
 	}
 	before := observeState(p)
 	var replicaOut replica.Out
-	lr.check(p, &replicaOut, at, out)
+	lr.check(p, before, &replicaOut, at, out)
 	lr.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 }
 

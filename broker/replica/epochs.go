@@ -194,6 +194,13 @@ func (r *Replica) ResetLeader() {
 	r.truncating = true
 }
 
+// LimitHighWatermark follows ResetLeader, and undoes an advance of the high watermark beyond end. The caller must not
+// have exposed that advance.
+func (r *Replica) LimitHighWatermark(end record.Offset) {
+	assert.That(r.role == leading && r.truncating, "replica: high watermark limited outside a leader's reset")
+	r.highWatermark = max(r.logStart, min(r.highWatermark, end))
+}
+
 // Resettable reports whether Reset may be called. Only a follower can fetch its log
 // again, and no truncation may be in flight.
 func (r *Replica) Resettable() bool { return r.role == following && !r.truncating }

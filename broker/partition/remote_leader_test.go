@@ -1,0 +1,82 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// recordEpochs returns the leader epoch of each of a node's records.
+func (n *forkNode) recordEpochs() (epochs []record.LeaderEpoch) {
+	r := &n.partition().Replica
+	for offset := range r.LogEnd() {
+		epochs = append(epochs, r.EpochOf(offset))
+	}
+	return epochs
+}
+
+// remoteLogOf divides records with the given leader epochs into objects.
+func remoteLogOf(c *statetest.Case, epochs []record.LeaderEpoch) *metadata.RemoteLog {
+	remote := &metadata.RemoteLog{Topic: clusterTopic.ID, Version: 1}
+	for end := record.Offset(len(epochs)); remote.End() < end; {
+		base := remote.End()
+		next := min(end, base+statetest.Between[record.Offset](c, 1, 6))
+		remote.Objects = append(remote.Objects, remotelog.Object{
+			ID: remotelog.ID{Base: base, Next: next, Nonce: 1}, Bytes: 1, IndexBytes: 1, FirstEpoch: epochs[base], LastEpoch: epochs[next-1],
+		})
+	}
+	return remote
+}
+
+// A replica wins an unclean election after another leader has uploaded its own log.
+func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
+	statetest.Check(t, 2, func(c *statetest.Case) {
+		f := newForks(c, false, "delete")
+		for range 1 + c.IntN(4) {
+			f.writeSome()
+			f.catchUp(statetest.Pick(c, f.nodes...))
+			f.elect(statetest.Pick(c, f.nodes...))
+		}
+		f.write(0)
+		n := statetest.Pick(c, f.nodes...)
+		uploaded, own := f.leader.recordEpochs(), n.recordEpochs()
+		remote := remoteLogOf(c, uploaded)
+		var common, wholeObjects record.Offset
+		for int(common) < min(len(uploaded), len(own)) && uploaded[common] == own[common] {
+			common++
+			if slices.ContainsFunc(remote.Objects, func(o remotelog.Object) bool { return o.Next == common }) {
+				wholeObjects = common
+			}
+		}
+
+		state, byOperator := f.state, c.OneIn(4)
+		state.LeaderEpoch++
+		state.Epoch++
+		state.Leader, state.ISR, state.UncleanEpoch = n.id, []metadata.NodeID{n.id}, state.LeaderEpoch
+		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+			&metadata.SetFeatureLevel{Level: metadata.NewestLevel}, &metadata.AddTopic{ID: state.Topic, Name: "t"}, &state, remote,
+		})
+		n.must(err)
+		n.partition().Topic.Config.UncleanLeaderAllowed = !byOperator
+		n.table.SetImage(image)
+		n.table.Assign(Assignment{Topic: n.topic, Partition: &state, MinISR: 1}, nil, n.at, &n.out)
+
+		r := &n.partition().Replica
+		continues, forked := common == remote.End(), common < min(r.LogEnd(), remote.End())
+		c.Reached("fork", forked && !byOperator)
+		c.Reached("short log with whole objects", !continues && !forked && wholeObjects > 0)
+		c.Reached("fork that an operator chose", forked && byOperator)
+		c.Require(r.IsActiveLeader() == continues, "the leader is active: %t, with %d of %d uploaded records", r.IsActiveLeader(), common, remote.End())
+		if continues || byOperator {
+			c.Require(r.HighWatermark() == r.LogEnd(), "the high watermark %d is below the log end offset %d", r.HighWatermark(), r.LogEnd())
+			return
+		}
+		c.Require(r.HighWatermark() <= common, "the high watermark %d is beyond the fork at %d", r.HighWatermark(), common)
+		// A rescue uploads only committed records.
+		c.Require(r.HighWatermark() >= wholeObjects, "the high watermark %d hides local copies of objects below %d", r.HighWatermark(), wholeObjects)
+	}, "fork", "short log with whole objects", "fork that an operator chose")
+}
