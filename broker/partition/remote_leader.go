@@ -77,9 +77,10 @@ func (lr *leaderResets) check(p *local.Partition, before observedState, replicaO
 	case needed && !p.Truncating:
 		p.EnsureRare().ProducerReadFailures = 0
 		p.Replica.ResetLeader()
-		// A leader that is alone in the ISR has just committed its whole log. Only an operator's choice overrules the
-		// remote log.
-		if !continuesRemoteLog(p) && !p.Rare.Hold.Chosen {
+		// A leader that is alone in the ISR has just committed its whole log. That stands only if the remote log is
+		// going to be changed to fit the log that an operator has chosen.
+		overrulesRemoteLog := p.Rare.Hold.Held && p.Rare.Hold.Chosen
+		if !continuesRemoteLog(p) && !overrulesRemoteLog {
 			p.Replica.LimitHighWatermark(max(before.highWatermark, provenEnd(p)))
 		}
 		p.Truncating = true

@@ -53,7 +53,7 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 			}
 		}
 
-		state, byOperator := f.state, c.OneIn(4)
+		state, byOperator := f.state, c.OneIn(2)
 		state.LeaderEpoch++
 		state.Epoch++
 		state.Leader, state.ISR, state.UncleanEpoch = n.id, []metadata.NodeID{n.id}, state.LeaderEpoch
@@ -61,17 +61,19 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 			&metadata.SetFeatureLevel{Level: metadata.NewestLevel}, &metadata.AddTopic{ID: state.Topic, Name: "t"}, &state, remote,
 		})
 		n.must(err)
-		n.partition().Topic.Config.UncleanLeaderAllowed = !byOperator
+		config := &n.partition().Topic.Config
+		config.UncleanLeaderAllowed, config.Tiering.Enabled = !byOperator, !c.OneIn(4)
+		overrules := byOperator && config.Tiering.Enabled
 		n.table.SetImage(image)
 		n.table.Assign(Assignment{Topic: n.topic, Partition: &state, MinISR: 1}, nil, n.at, &n.out)
 
 		r := &n.partition().Replica
 		continues, forked := common == remote.End(), common < min(r.LogEnd(), remote.End())
-		c.Reached("fork", forked && !byOperator)
+		c.Reached("fork", forked && !overrules)
 		c.Reached("short log with whole objects", !continues && !forked && wholeObjects > 0)
-		c.Reached("fork that an operator chose", forked && byOperator)
+		c.Reached("fork that an operator chose", forked && overrules)
 		c.Require(r.IsActiveLeader() == continues, "the leader is active: %t, with %d of %d uploaded records", r.IsActiveLeader(), common, remote.End())
-		if continues || byOperator {
+		if continues || overrules {
 			c.Require(r.HighWatermark() == r.LogEnd(), "the high watermark %d is below the log end offset %d", r.HighWatermark(), r.LogEnd())
 			return
 		}
