@@ -228,7 +228,12 @@ func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
 	if s.Clocks.Reliable() && s.Kernel.Stream("outage retention").IntN(2) == 0 {
 		limit = map[string]string{"retention.ms": "100"}
 	}
-	w.alter(t, limit)
+	s.command(t.AlterConfigsRequest(limit))
+	// A follower of another tiered topic may keep records that it had not seen in the store when the outage began.
+	needsStore := func(p history.Partition) bool {
+		other, ok := s.Check.Newest().Topic(p.Topic)
+		return ok && other.Tiered() && p.Topic != t.Name
+	}
 	topic, _ := s.Check.Newest().Topic(t.Name)
 	w.await(checkOutageFrees, func() string {
 		p, _ := s.Check.Newest().Partition(topic.ID, 0)
@@ -238,7 +243,7 @@ func (w *tieringWorkload) expireDuringOutage(t keyed.Topic) {
 				return fmt.Sprintf("expired records remain: [%d, %d) on node %d, with %v", start, end, node, limit)
 			}
 		}
-		return ""
+		return s.Check.DivergentPartition(needsStore)
 	})
 	s.Count("tiering: retention during an outage")
 }
