@@ -15,4 +15,5 @@ test-outages:
 check-plot check-packaging:
 	@$(MAKE) --no-print-directory check-modules MODULES=$(@:check-%=%)
 
+test-pods: KUBERNETES = $(CONTAINERS)
 test-pods: test-kubernetes
