@@ -179,7 +179,7 @@ func (s *Set) failureTable() *table {
 
 // rowTable has the clean rounds of each row's worst contender, and the disturbed cells of all.
 func (s *Set) rowTable() *table {
-	t := &table{title: "Rows", header: []string{"row", "nodes", "clean rounds", "dropped as disturbed", "workload"}}
+	t := &table{title: "Rows", header: []string{"row", "nodes", "fewest clean rounds", "dropped as disturbed", "workload"}}
 	for _, row := range s.Rows {
 		var clean []int
 		dropped := 0
