@@ -34,7 +34,8 @@ type Group struct {
 	// writeBacks has the regions of the writes with WriteBack. SyncSegments waits until the device has accepted
 	// them.
 	writeBacks []Region
-	// backlogs has regions of earlier appends. SyncSegments starts to write them back, and does not wait.
+	// backlogs has regions of earlier appends. SyncSegments starts to write them back, and does not wait. Leaving that
+	// to the checkpoint would lengthen the tail of the append latency.
 	backlogs []Region
 	// syncDir is true if SyncSegments must also sync the logs directory, because files were created in it.
 	//
