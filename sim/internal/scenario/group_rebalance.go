@@ -25,11 +25,17 @@ type groupScenario struct {
 	sessionTimeout time.Duration // the members' session timeout
 	// rebalanceLimit bounds a rebalance in which every member takes part.
 	rebalanceLimit time.Duration
+	// quietPeriod is how long a group must stay unchanged to count as stable.
+	quietPeriod time.Duration
 }
 
 func newGroup(e *env) groupScenario {
 	session := cluster.Millis(e.Config.MemberSessionMillis)
-	return groupScenario{env: e, Group: e.Group, sessionTimeout: session, rebalanceLimit: cluster.SettleTime + 10*session}
+	g := groupScenario{env: e, Group: e.Group, sessionTimeout: session, rebalanceLimit: cluster.SettleTime + 10*session, quietPeriod: 2 * session}
+	if e.Config.GroupProtocol() != swarm.ClassicProtocol { // the members cannot see an assignment that waits for its interval
+		g.quietPeriod = max(g.quietPeriod, cluster.Millis(e.Config.Clients.AssignmentMillis)+session)
+	}
+	return g
 }
 
 // groupLifecycle checks that the group stabilizes after each kind of change, rebalances
@@ -60,7 +66,7 @@ func groupLifecycle(e *env) {
 }
 
 // awaitStable waits until the assignment is valid, all requested topics exist, and nothing has changed for
-// two session timeouts. A timeout is a violation, unless corruption has hit the last copy of a partition.
+// the quiet period. A timeout is a violation, unless corruption has hit the last copy of a partition.
 func (g groupScenario) awaitStable(limit time.Duration) bool {
 	var lastState []int32
 	var lastMetadataOffset metadata.Offset
@@ -80,7 +86,7 @@ func (g groupScenario) awaitStable(limit time.Duration) bool {
 			}
 			lastState, lastMetadataOffset = state, metadataOffset
 		}
-		return problem == "" && g.TopicsCreated == g.TopicsRequested && g.Kernel.Now().Sub(since) >= 2*g.sessionTimeout
+		return problem == "" && g.TopicsCreated == g.TopicsRequested && g.Kernel.Now().Sub(since) >= g.quietPeriod
 	}
 	if g.RunUntil(limit, g.RateLimited(isStable)) {
 		return true
