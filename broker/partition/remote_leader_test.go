@@ -7,6 +7,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -34,7 +36,7 @@ func remoteLogOf(c *statetest.Case, epochs []record.LeaderEpoch) *metadata.Remot
 
 // A replica wins an unclean election after another leader has uploaded its own log.
 func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
-	statetest.Check(t, 2, func(c *statetest.Case) {
+	statetest.Check(t, 3, func(c *statetest.Case) {
 		f := newForks(c, false, "delete")
 		for range 1 + c.IntN(4) {
 			f.writeSome()
@@ -43,12 +45,21 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		}
 		f.write(0)
 		n := statetest.Pick(c, f.nodes...)
+		if n != f.leader && c.OneIn(2) {
+			if f.exchange(n); !n.partition().Truncating {
+				n.run()
+			}
+		}
+		truncations := slices.Clone(n.out.Jobs) // they fail after the election
 		uploaded, own := f.leader.recordEpochs(), n.recordEpochs()
 		remote := remoteLogOf(c, uploaded)
+		if i := c.IntN(4 * len(remote.Objects)); i < len(remote.Objects)-1 { // an operator has skipped its records
+			remote.Objects[i].LastEpoch = record.NoEpoch
+		}
 		var common, wholeObjects record.Offset
 		for int(common) < min(len(uploaded), len(own)) && uploaded[common] == own[common] {
 			common++
-			if slices.ContainsFunc(remote.Objects, func(o remotelog.Object) bool { return o.Next == common }) {
+			if slices.ContainsFunc(remote.Objects, func(o remotelog.Object) bool { return o.Next == common && o.LastEpoch != record.NoEpoch }) {
 				wholeObjects = common
 			}
 		}
@@ -66,10 +77,14 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		overrules := byOperator && config.Tiering.Enabled
 		n.table.SetImage(image)
 		n.table.Assign(Assignment{Topic: n.topic, Partition: &state, MinISR: 1}, nil, n.at, &n.out)
+		for _, j := range truncations {
+			n.table.Done(job.Result{Job: j, Err: storage.ErrNoSpace}, n.at, &n.out)
+		}
 
 		r := &n.partition().Replica
 		continues, forked := common == remote.End(), common < min(r.LogEnd(), remote.End())
-		c.Reached("fork", forked && !overrules)
+		c.Reached("failed truncation", len(truncations) > 0 && !overrules)
+		c.Reached("forked leader", forked && !overrules)
 		c.Reached("short log with whole objects", !continues && !forked && wholeObjects > 0)
 		c.Reached("fork that an operator chose", forked && overrules)
 		c.Require(r.IsActiveLeader() == continues, "the leader is active: %t, with %d of %d uploaded records", r.IsActiveLeader(), common, remote.End())
@@ -80,5 +95,5 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		c.Require(r.HighWatermark() <= common, "the high watermark %d is beyond the fork at %d", r.HighWatermark(), common)
 		// A rescue uploads only committed records.
 		c.Require(r.HighWatermark() >= wholeObjects, "the high watermark %d hides local copies of objects below %d", r.HighWatermark(), wholeObjects)
-	}, "fork", "short log with whole objects", "fork that an operator chose")
+	}, "forked leader", "failed truncation", "short log with whole objects", "fork that an operator chose")
 }
