@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 )
@@ -312,6 +313,40 @@ func TestAVoterThatWasReportedDeadIsNoMajority(t *testing.T) {
 	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
 }
 
+// Two followers each send one message while the leader waits for its disk. A message that is old when the wait ends, or
+// whose sender was reported dead after it, makes no majority. It does not keep the leader from handing over.
+func TestQueuedMessageCountsFromItsArrival(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		w := calmWorld(t, plan{voters: 3})
+		l := w.leader()
+		remaining, removed := w.others(l)[0], w.others(l)[1]
+		timeout := l.q.self.cfg.electionTimeout()
+		arrival := w.now.Add(time.Duration(rapid.Int64Range(0, int64(2*timeout)).Draw(rt, "arrival")))
+		age := time.Duration(rapid.Int64Range(0, 8).Draw(rt, "quarters")) * timeout / 4
+		var out Out
+		if _, err := l.q.Propose([]byte("x"), &out); err != nil || !l.q.Saving() {
+			rt.Fatalf("no save is outstanding: %v", err)
+		}
+		l.q.Received(from(remaining, l, &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()}), arrival, &out)
+		l.q.Received(from(removed, l, &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()}), arrival.Add(age), &out)
+		isReported := rapid.Bool().Draw(rt, "reported dead")
+		if isReported {
+			l.q.Suspect(remaining.id, arrival.Add(age), &out)
+		}
+		l.q.Saved(&out)
+		if !l.q.liveness.isActive(remaining.q.self.id) {
+			rt.Fatal("the remaining follower cannot be chosen as the next leader")
+		}
+		var want error
+		if age >= timeout || isReported {
+			want = ErrTooFewVoters
+		}
+		if _, err := l.q.RemoveVoter(removed.id, &out); !errors.Is(err, want) {
+			rt.Fatalf("the remaining follower has been silent for %v: got %v, want %v", age, err, want)
+		}
+	})
+}
+
 // A new leader must not assume that a dead voter is active: a quorum that loses its majority
 // by a change cannot recover.
 func TestANewLeaderKeepsTheVotersThatAreNeeded(t *testing.T) {
@@ -556,7 +591,7 @@ func TestRelayedJoinDoesNotCountTowardsMajority(t *testing.T) {
 	w.advance(2 * l.q.self.cfg.electionTimeout())
 	w.call(l, func(q *Quorum, out *Out) {
 		join := &controlMessage{kind: msgJoin, id: unreachable.q.self.id}
-		q.handleControl(Message{From: relay.id, To: l.id, quorum: q.self.members.quorum, control: join}, out)
+		q.Received(Message{From: relay.id, To: l.id, quorum: q.self.members.quorum, control: join}, w.now, out)
 		if _, err := q.RemoveVoter(relay.id, out); !errors.Is(err, ErrTooFewVoters) {
 			t.Errorf("removing the only follower that the leader reaches: got %v, want %v", err, ErrTooFewVoters)
 		}

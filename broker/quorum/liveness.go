@@ -28,6 +28,9 @@ type activity struct {
 	heardAt    clock.Instant
 	caughtUpAt clock.Instant // when it last had every committed entry; known only to the leader
 	down       bool          // its process was reported dead, and it has not been heard from since
+	// aliveUntil is an election timeout after its last message arrived, or 0 if it was reported dead since. heardAt and
+	// down change when a message is handled, which may be long after it has arrived if a Save is outstanding.
+	aliveUntil clock.Instant
 
 	nonce uint64 // of its latest process to send a query
 	// presentFor and absentFor are the stalled time (stall.go) for which it has been in contact, and silent.
@@ -40,7 +43,14 @@ const never clock.Instant = -1
 // everHeard reports whether a message of the member has arrived. a may be nil.
 func (a *activity) everHeard() bool { return a != nil && a.heardAt != never }
 
-// recordHeard records that a message of a member has arrived.
+// recordArrival records that a message of a member has arrived.
+func (l *liveness) recordArrival(id uint64) {
+	if a := l.activityOf(id); a != nil {
+		a.aliveUntil = l.self.now.Add(l.self.cfg.electionTimeout())
+	}
+}
+
+// recordHeard records that a message of a member is being handled.
 func (l *liveness) recordHeard(id uint64) {
 	if a := l.activityOf(id); a != nil {
 		a.heardAt, a.down, a.absentFor = l.self.now, false, 0
@@ -51,7 +61,7 @@ func (l *liveness) recordHeard(id uint64) {
 func (l *liveness) recordDown(node NodeID) {
 	for i := range l.activity {
 		if a := &l.activity[i]; nodeOf(a.id) == node && a.id != l.self.id {
-			a.down = true
+			a.down, a.aliveUntil = true, 0
 		}
 	}
 }
@@ -121,7 +131,7 @@ func (l *liveness) isCaughtUp(id uint64) bool {
 func (l *liveness) hasMajority(voters []uint64) bool {
 	active := 0
 	for _, v := range voters {
-		if a := l.activityOf(v); l.recentlyHeard(v) && (a == nil || !a.down) {
+		if a := l.activityOf(v); v == l.self.id || l.recentlyHeard(v) && !a.down && l.self.now < a.aliveUntil {
 			active++
 		}
 	}
