@@ -98,9 +98,10 @@ events: [{at: 2s, action: kill, nodes: [1], for: 3s}, {at: 2s, action: kill, nod
 }
 
 // In 327, a handover is repeated just after an abandoned one. In 519, large packets pass again while none is waiting.
+// In 2433503645, a healthy broker has old metadata because the controller's links are broken.
 func TestSequencesThatHaveFailed(t *testing.T) {
 	longtest.Skip(t)
-	requireOutput(t, 0, "0 failed", "incidents", "sequence/327", "sequence/519")
+	requireOutput(t, 0, "0 failed", "incidents", "sequence/327", "sequence/519", "sequence/2433503645")
 }
 
 // Node 3 votes, but cannot register until the session of the dead node 2 has expired.

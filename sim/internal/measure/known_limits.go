@@ -15,18 +15,20 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return node != metadata.NoNode && r.hasLasting(node, scenariofile.Action.OnLinks)
 	}
 	isUnheard := func(node metadata.NodeID) bool {
-		return r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
+		return isCutOff(r.ControllerID()) && r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
 	}
-	misleadsClients := func(m *cluster.Machine) bool { return isCutOff(m.NodeID()) && m.Node != nil && servesBeside(m, p) }
+	misleadsClients := func(m *cluster.Machine) bool {
+		return (isCutOff(m.NodeID()) || isUnheard(m.NodeID())) && m.Node != nil && servesBeside(m, p)
+	}
 	isWritable := p.Leader != metadata.NoNode && len(p.ISR) >= r.Check.Newest().EffectiveMinISR(p)
 	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
 	switch {
-	case isCutOff(r.ControllerID()) && slices.ContainsFunc(p.Replicas, isUnheard):
-		return unheardBroker
 	case r.isStale(p.Leader) || p.Quorum.HandingOver() && r.isStale(p.Quorum.Leader):
 		return staleLeader
 	case isWritable && slices.ContainsFunc(r.Machines, misleadsClients):
 		return staleBroker
+	case slices.ContainsFunc(p.Replicas, isUnheard):
+		return unheardBroker
 	case isCutOff(p.Leader) && isUnloaded(r.Machine(p.Leader), p):
 		return unloaded
 	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
