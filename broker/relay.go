@@ -22,6 +22,8 @@ import (
 const (
 	// tagRelayTo of a peer's request is the node that it is meant for. It needs metadata.LevelClusterDefaults.
 	tagRelayTo = wire.FirstTag + 190
+	// tagRelayedFrom of a request that the controller passes on is the node that has sent it.
+	tagRelayedFrom = wire.FirstTag + 191
 	// relayAfter is how long all calls to a broker must have failed.
 	relayAfter = time.Second
 	// relayFor is how long after the last failure the link is tried again, unless other calls use it anyway.
@@ -32,6 +34,9 @@ type relay struct {
 	failures map[metadata.NodeID]callFailures // of the peers whose last call failed
 	pending  map[uint64]wiring.Request        // the requests that this node relays, by the number of its call
 	lastSeq  uint64
+	// markersUntil is until when markers for a peer are relayed, because its own requests are. Its transactions
+	// resume before this node need have seen a failure, and their markers would wait for a timeout on the broken link.
+	markersUntil map[metadata.NodeID]clock.Instant
 }
 
 // callFailures has the times of the first and last of consecutive failures.
@@ -41,6 +46,7 @@ func (r *relay) observe(reply PeerReply, now clock.Instant) {
 	switch f, ok := r.failures[reply.From]; {
 	case reply.Err == nil:
 		delete(r.failures, reply.From)
+		delete(r.markersUntil, reply.From)
 	case ok:
 		r.failures[reply.From] = callFailures{f.first, now}
 	default:
@@ -74,10 +80,13 @@ func withoutRelayTag(req kmsg.Request) kmsg.Request {
 	return clone
 }
 
+func isMarker(req kmsg.Request) bool { return req.Key() == kmsg.WriteTxnMarkers.Int16() }
+
 // nextHop returns the node to which a request for a peer is sent, and the request in the form that it needs.
 func (n *Node) nextHop(to metadata.NodeID, req kmsg.Request) (metadata.NodeID, kmsg.Request) {
 	f, now := n.relay.failures[to], n.env.Clock.Now()
-	if f.last.Sub(f.first) < relayAfter || now.Sub(f.last) >= relayFor {
+	isBroken := f.last.Sub(f.first) >= relayAfter && now.Sub(f.last) < relayFor
+	if !isBroken && (!isMarker(req) || now >= n.relay.markersUntil[to]) {
 		return to, req
 	}
 	controller := n.Leader()
@@ -98,10 +107,15 @@ func (n *Node) relayRequest(r *Request) bool {
 	}
 	to, ok := wire.GetTag(tags, tagRelayTo)
 	if !ok {
+		// Markers do not count, or two coordinators would keep each other on the detour for ever.
+		if from, ok := wire.GetTag(tags, tagRelayedFrom); ok && !isMarker(r.Body) {
+			n.relay.markersUntil[metadata.NodeID(from)] = n.env.Clock.Now().Add(relayFor)
+		}
 		return false
 	}
 	assert.Reached("broker: request relayed around a broken link")
 	req := withoutRelayTag(r.Body)
+	wire.SetTag(tagsOf(req), tagRelayedFrom, int64(r.Peer))
 	if produce, ok := req.(*kmsg.ProduceRequest); ok && len(r.Produce) == 1 { // dead letters, whose batch decoding has removed
 		for _, t := range produce.Topics {
 			for i := range t.Partitions {
@@ -116,7 +130,9 @@ func (n *Node) relayRequest(r *Request) bool {
 }
 
 func (n *Node) relayHooks() wiring.Hooks {
-	n.relay = relay{failures: map[metadata.NodeID]callFailures{}, pending: map[uint64]wiring.Request{}}
+	n.relay = relay{
+		failures: map[metadata.NodeID]callFailures{}, pending: map[uint64]wiring.Request{}, markersUntil: map[metadata.NodeID]clock.Instant{},
+	}
 	return wiring.Hooks{Response: func(result wiring.Response) {
 		r := n.relay.pending[result.Seq]
 		delete(n.relay.pending, result.Seq)

@@ -50,6 +50,32 @@ events: [{at: 4s, action: drop-large, nodes: [3]}, {at: 4s, action: drop-large, 
 	}
 }
 
+// The cut ends by itself, so that the load goes on after the first recovery.
+func TestNoTransactionStopsOnceALinkHasFailed(t *testing.T) {
+	longtest.Skip(t)
+	const fetchTimeout = 11 * time.Second
+	for _, layout := range []string{"dedicated-isr", "dedicated-quorum", "five-isr", "five-quorum"} {
+		incident := requireOutput(t, 0, "events:", "incidents", layout+"/cut/broker+broker/lasting", "--print")
+		cluster, _, _ := strings.Cut(incident, "load:")
+		for at := time.Second; at < 2*time.Second; at += 400 * time.Millisecond {
+			file := writeScenario(t, fmt.Sprintf(`%sload: {duration: 28s, rate: 1, applications: true, backoff: 250ms}
+events: [{at: %v, action: cut, nodes: [5], peers: [4], for: 25s}]`, cluster, at))
+			var outages int
+			for _, a := range decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Applications {
+				for _, o := range a.Outages {
+					outages++
+					if o.Start > at+fetchTimeout {
+						t.Errorf("in %s with a cut at %v, the %s of %s stop from %v to %v", layout, at, a.Kind, a.Partition, o.Start, o.End)
+					}
+				}
+			}
+			if outages == 0 {
+				t.Errorf("in %s, a cut at %v stops no application", layout, at)
+			}
+		}
+	}
+}
+
 func TestOldCopyLosesToAnIneligibleReplica(t *testing.T) {
 	longtest.Skip(t)
 	// Without the first event, the copy ends in the same leader epoch as the intact log.
