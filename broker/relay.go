@@ -82,11 +82,16 @@ func withoutRelayTag(req kmsg.Request) kmsg.Request {
 
 func isMarker(req kmsg.Request) bool { return req.Key() == kmsg.WriteTxnMarkers.Int16() }
 
+// avoidsLink reports whether a request should go around the link to a peer.
+func (r *relay) avoidsLink(to metadata.NodeID, req kmsg.Request, now clock.Instant) bool {
+	f := r.failures[to]
+	isBroken := f.last.Sub(f.first) >= relayAfter && now.Sub(f.last) < relayFor
+	return isBroken || isMarker(req) && now < r.markersUntil[to]
+}
+
 // nextHop returns the node to which a request for a peer is sent, and the request in the form that it needs.
 func (n *Node) nextHop(to metadata.NodeID, req kmsg.Request) (metadata.NodeID, kmsg.Request) {
-	f, now := n.relay.failures[to], n.env.Clock.Now()
-	isBroken := f.last.Sub(f.first) >= relayAfter && now.Sub(f.last) < relayFor
-	if !isBroken && (!isMarker(req) || now >= n.relay.markersUntil[to]) {
+	if !n.relay.avoidsLink(to, req, n.env.Clock.Now()) {
 		return to, req
 	}
 	controller := n.Leader()
