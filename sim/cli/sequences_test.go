@@ -184,3 +184,18 @@ settings: {broker.session.timeout.ms: 30000, pawl.session.min.timeout.ms: 30000}
 		}
 	}
 }
+
+// The new controller elects before it has fenced node 3, which has the only intact copy of some records.
+func TestSilentReplicaCountsAsAbsentBeforeItIsFenced(t *testing.T) {
+	longtest.Skip(t)
+	for _, fault := range []string{"isolate", "cut", "pause"} {
+		file := writeScenario(t, `{zones: {a: [1], b: [2], c: [3]}, voters: [1, 2, 3], latency: [{rtt: 2ms}], settings: {pawl.commit: quorum},
+topics: {orders: {replicas: [[1, 2, 3], [2, 3, 1], [3, 1, 2]], min.insync.replicas: 2}},
+load: {duration: 80s, rate: 1, applications: true, burst: 6, record-bytes: 100, backoff: 250ms},
+events: [{at: 1.5s, action: pause, nodes: [1], for: 12.6s}, {at: 3.2s, action: pause, nodes: [3], for: 10.7s},
+{at: 8.1s, action: restore-disk, nodes: [2], from: 1s, for: 14s}, {at: 8.3s, action: `+fault+`, nodes: [3]}]}`)
+		if out := requireOutput(t, 0, "acknowledged records were lost", "run", "--scenario", file); strings.Contains(out, "; 0 of ") {
+			t.Errorf("beside %s, want the documented loss, got %s", fault, out)
+		}
+	}
+}

@@ -34,6 +34,12 @@ func (c *Cluster) Controller() (leader *Machine) {
 	return leader
 }
 
+// IsSilent reports whether a node is paused, or its link to the controller is blocked.
+func (c *Cluster) IsSilent(node metadata.NodeID) bool {
+	m, controller := c.Machine(node), c.Controller()
+	return m.Paused() || controller != nil && c.Net.Blocked(m.Host(), controller.Host())
+}
+
 // ControllerID returns the id of Controller, or NoNode.
 func (c *Cluster) ControllerID() metadata.NodeID {
 	if m := c.Controller(); m != nil {

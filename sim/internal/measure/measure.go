@@ -131,7 +131,7 @@ func (r *run) setUp() bool {
 		r.LossyTopics[p.Topic] = p.Unclean
 	}
 	if r.losesDisk() {
-		r.Check.AllowDocumentedLoss()
+		r.Check.AllowDocumentedLoss(r.IsSilent)
 	}
 	r.leaders = watchLeaders(r.Cluster)
 	if load.Consumers > 0 {

@@ -199,7 +199,7 @@ func TestOldCopyMayNotWinBesideARunningReplica(t *testing.T) {
 		return func(e *env) {
 			e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 1000
 			e.boot(4, 1)
-			e.Check.AllowDocumentedLoss()
+			e.Check.AllowDocumentedLoss(e.IsSilent)
 			e.create(topic, 1, 2, 3, 4)
 			e.produce(acksAll, message{})
 			old := e.Machine(2).Disk.Contents()
@@ -321,7 +321,7 @@ func TestVotersWaitPassesOverNoRunningReplica(t *testing.T) {
 	const intact = 1
 	schedule := func(e *env) {
 		e.bootWithCommit(5, "isr")
-		e.Check.AllowDocumentedLoss()
+		e.Check.AllowDocumentedLoss(e.IsSilent)
 		e.create(topic, 1, 4, 3, intact)
 		e.produce(acksAll, message{})
 		old := e.Machine(4).Disk.Contents()

@@ -10,8 +10,11 @@ import (
 )
 
 // AllowDocumentedLoss is for a run that damages a disk whatever the state of the other nodes. It permits the losses that
-// docs/applications/guarantees.md lists for that case, and grants exempt.LastCopyLost for each.
-func (c *clusterModel) AllowDocumentedLoss() { c.documentedLossAllowed = true }
+// docs/applications/guarantees.md lists for that case, and grants exempt.LastCopyLost for each. isSilent reports whether the
+// controller cannot hear a node.
+func (c *clusterModel) AllowDocumentedLoss(isSilent func(metadata.NodeID) bool) {
+	c.documentedLossAllowed, c.isSilent = true, isSilent
+}
 
 // permitsLoss reports whether a seemingly clean election loses committed records, and may. One of the replicas must have
 // been altered. Either the settings trust a single replica, or the recovery wait has expired and no running replica has
@@ -38,6 +41,7 @@ func (c *commitChecker) losesUnsynced(old, p *metadata.Partition) bool {
 }
 
 // firstLoss reports whether the leader lacks a committed batch, and whether a running replica has the first such batch.
+// A silent replica does not count, although a new controller may not have fenced it yet.
 func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost, isHeld bool) {
 	id, image := storage.LogID{Topic: p.Topic, Partition: p.Index}, c.meta.Newest()
 	era := c.partitionModel(id).newestEra()
@@ -50,7 +54,8 @@ func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost, isHeld bool) {
 	}
 	return true, slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
 		b, ok := image.Broker(node)
-		return ok && b.Active() && !c.nodes[node-1].recovering && has(node, era.committed[firstLost])
+		isSilent := c.documentedLossAllowed && c.isSilent(node)
+		return ok && b.Active() && !isSilent && !c.nodes[node-1].recovering && has(node, era.committed[firstLost])
 	})
 }
 

@@ -27,6 +27,7 @@ type clusterModel struct {
 
 	uncleanAllowed, unsyncedAllowed, singleCopyAllowed map[history.Partition]bool
 	documentedLossAllowed                              bool
+	isSilent                                           func(metadata.NodeID) bool // set with documentedLossAllowed
 }
 
 // statistics points to the counters of Checker.
