@@ -67,8 +67,13 @@ func (c *confirmer) confirmedSince(p *local.Partition, arrived clock.Instant) bo
 	if arrived < c.LeaseEnd {
 		return true
 	}
-	confirmed := c.canCheck(p)
-	eachElectable(p, func(node metadata.NodeID) { confirmed = confirmed && arrived < p.Confirmations().ConfirmedAt[node] })
+	return c.canCheck(p) && electableConfirmedSince(p, arrived)
+}
+
+// electableConfirmedSince reports whether every electable replica has confirmed a check that was sent after the given time.
+func electableConfirmedSince(p *local.Partition, since clock.Instant) bool {
+	confirmed := true
+	eachElectable(p, func(node metadata.NodeID) { confirmed = confirmed && since < p.Confirmations().ConfirmedAt[node] })
 	return confirmed
 }
 

@@ -185,6 +185,22 @@ settings: {broker.session.timeout.ms: 30000, pawl.session.min.timeout.ms: 30000}
 	}
 }
 
+// Node 1 can neither store a record nor learn that node 2 has replaced it, which only an unclean election can do.
+func TestReplacedLeaderWithAFullDiskSendsClientsAway(t *testing.T) {
+	longtest.Skip(t)
+	for _, commit := range []string{"isr", "quorum"} {
+		for _, isUnclean := range []bool{true, false} {
+			file := writeScenario(t, fmt.Sprintf(`{zones: {a: [1], b: [2], c: [3]}, voters: [1, 2, 3], latency: [{rtt: 2ms}],
+topics: {t: {replicas: [[1, 2], [2, 3], [3, 1]], unclean.leader.election.enable: %t}}, settings: {pawl.commit: %s, min.insync.replicas: 1},
+load: {duration: 30s, rate: 1, applications: true, burst: 6, backoff: 250ms},
+events: [{at: 1.5s, action: stop, nodes: [2], for: 6.4s}, {at: 7.2s, action: fill-disk, nodes: [1]}]}`, isUnclean, commit))
+			if stalls := decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Stalls; isUnclean != (len(stalls) == 0) {
+				t.Errorf("with %s commit and unclean elections set to %t, these stay stopped: %+v", commit, isUnclean, stalls)
+			}
+		}
+	}
+}
+
 // The new controller elects before it has fenced node 3, which has the only intact copy of some records.
 func TestSilentReplicaCountsAsAbsentBeforeItIsFenced(t *testing.T) {
 	longtest.Skip(t)
