@@ -24,7 +24,8 @@ func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Par
 	if !c.documentedLossAllowed || p.Leader == metadata.NoNode || !slices.ContainsFunc(p.Replicas, isAltered) {
 		return false
 	}
-	isLost, isHeld := c.firstLoss(p)
+	isLost, holders := c.firstLoss(p)
+	isHeld := slices.ContainsFunc(holders, func(node metadata.NodeID) bool { return !c.isSilent(node) }) // a new controller has yet to fence a silent one
 	trustsOneReplica := c.uncleanAllowed[name] || len(old.ELR) == 1 && c.meta.Newest().EffectiveMinISR(p) == 1
 	return isLost && (trustsOneReplica || p.UnverifiedEpoch > old.UnverifiedEpoch && !isHeld)
 }
@@ -36,13 +37,12 @@ func (c *commitChecker) losesUnsynced(old, p *metadata.Partition) bool {
 	if !old.Quorum.LostUnsynced || p.UnverifiedEpoch <= old.UnverifiedEpoch || p.Leader == metadata.NoNode {
 		return false
 	}
-	isLost, isHeld := c.firstLoss(p)
-	return isLost && !isHeld
+	isLost, holders := c.firstLoss(p)
+	return isLost && len(holders) == 0
 }
 
-// firstLoss reports whether the leader lacks a committed batch, and whether a running replica has the first such batch.
-// A silent replica does not count, although a new controller may not have fenced it yet.
-func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost, isHeld bool) {
+// firstLoss reports whether the leader lacks a committed batch, and which running replicas have the first such batch.
+func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost bool, holders []metadata.NodeID) {
 	id, image := storage.LogID{Topic: p.Topic, Partition: p.Index}, c.meta.Newest()
 	era := c.partitionModel(id).newestEra()
 	has := func(node metadata.NodeID, e batchEntry) bool {
@@ -50,13 +50,14 @@ func (c *commitChecker) firstLoss(p *metadata.Partition) (isLost, isHeld bool) {
 	}
 	firstLost := slices.IndexFunc(era.committed, func(e batchEntry) bool { return !has(p.Leader, e) })
 	if firstLost < 0 {
-		return false, false
+		return false, nil
 	}
-	return true, slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool {
-		b, ok := image.Broker(node)
-		isSilent := c.documentedLossAllowed && c.isSilent(node)
-		return ok && b.Active() && !isSilent && !c.nodes[node-1].recovering && has(node, era.committed[firstLost])
-	})
+	for _, node := range p.Replicas {
+		if b, ok := image.Broker(node); ok && b.Active() && !c.nodes[node-1].recovering && has(node, era.committed[firstLost]) {
+			holders = append(holders, node)
+		}
+	}
+	return true, holders
 }
 
 // noteLostELR permits a partition with min.insync.replicas=1 to stay offline if its last eligible replica has lost its disk.
