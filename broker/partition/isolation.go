@@ -161,10 +161,10 @@ func (s *isolation) handleNotice(notice *wire.LeaderCheck, now clock.Instant, ou
 	}
 }
 
-// canServe reports whether enough replicas have confirmed this leader since the cutoff. With a full disk it can only serve
-// reads, which need every electable replica.
+// canServe reports whether enough replicas have confirmed this leader since the cutoff. If its disk has no room even for
+// markers, it can only serve reads, which need every electable replica.
 func (s *isolation) canServe(p *local.Partition, cutoff clock.Instant) bool {
-	if s.SpaceOf(p).AllowsWrite(metadata.IsInternal(p.Topic.Name)) {
+	if s.SpaceOf(p).AllowsWrite(local.EssentialWrite) {
 		return s.canCommit(p, cutoff)
 	}
 	return electableConfirmedSince(p, cutoff)
