@@ -31,20 +31,28 @@ func decodeCleanMarker(b []byte) (cleanMarker, bool) {
 const (
 	baseCheckpointVersion = 3 // written until Store.Upgrade or a compaction, so that the previous release can read it
 	checkpointVersion     = 4 // adds segment times and the compaction state
+	watermarkVersion      = 6 // adds the watermark; written only if a log has one
 )
 
 // encodeLogs encodes a full checkpoint of the given logs, after a prefix. seq is the journal file at which replay starts,
 // and last is the last journal group that the checkpoint includes.
 func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last uint64) *checkpointPayload {
 	header := encodeCheckpointHeader(s.indexInterval, seq, last, len(ids))
-	if s.upgraded {
-		binary.BigEndian.PutUint32(header, checkpointVersion)
+	version := uint32(baseCheckpointVersion)
+	if slices.ContainsFunc(ids, func(id LogID) bool { return s.logs[id].watermark.isSet }) {
+		version = watermarkVersion
+	} else if s.upgraded {
+		version = checkpointVersion
 	}
+	binary.BigEndian.PutUint32(header, version)
 	p := &checkpointPayload{fields: append(prefix, header...), snapshots: make([]placedSnapshots, 0, len(ids))}
 	for _, id := range ids {
 		p.addLog(s.logs[id])
-		if s.upgraded {
+		if version >= checkpointVersion {
 			p.fields = s.logs[id].appendCleanupState(p.fields)
+		}
+		if version >= watermarkVersion {
+			p.fields = appendInts(p.fields, s.logs[id].watermark.encode())
 		}
 	}
 	return p
@@ -187,9 +195,9 @@ var errMalformedCheckpoint = errors.New("malformed checkpoint")
 func (s *logSet) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 	r := &payloadReader{rest: b}
 	version := r.u32()
-	if version < 1 || version > checkpointVersion {
+	if version < 1 || version > watermarkVersion || version == incrementalVersion {
 		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it",
-			errMalformedCheckpoint, version, incrementalVersion)
+			errMalformedCheckpoint, version, watermarkVersion)
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
 	s.indexInterval = c.indexInterval
@@ -261,6 +269,9 @@ func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 			seg.times = r.times()
 		}
 		v.times = r.times()
+	}
+	if version >= watermarkVersion {
+		l.watermark.update(r.offset(), v.end)
 	}
 	return l
 }

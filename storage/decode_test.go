@@ -38,6 +38,9 @@ func FuzzCheckpoint(f *testing.F) {
 	newest := l.appendCleanupState(l.appendTo(encodeCheckpointHeader(4096, 7, 9, 1)))
 	binary.BigEndian.PutUint32(newest, checkpointVersion)
 	f.Add(newest)
+	withWatermark := appendInts(slices.Clone(newest), l.state.end)
+	binary.BigEndian.PutUint32(withWatermark, watermarkVersion)
+	f.Add(withWatermark)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := newLogSet(nil)
 		c, err := s.decodeCheckpoint(b)
@@ -49,6 +52,12 @@ func FuzzCheckpoint(f *testing.F) {
 		for _, l := range c.logs {
 			if again = l.appendTo(again); s.upgraded {
 				again = l.appendCleanupState(again)
+			}
+			if binary.BigEndian.Uint32(b) == watermarkVersion {
+				again = appendInts(again, l.watermark.encode())
+			}
+			if l.watermark.isSet && l.watermark.offset > l.state.end {
+				t.Fatalf("watermark %d in a log that ends at %d", l.watermark.offset, l.state.end)
 			}
 		}
 		s2 := newLogSet(nil)
@@ -84,11 +93,19 @@ func FuzzLogRecord(f *testing.F) {
 		{kind: kindRoll, segmentPos: at},
 		{kind: kindReplace, segmentPos: at, offset: 9, entries: 1, maxTime: 2, times: segmentTimes{3, 4, 5}},
 		{kind: kindCompaction, segmentPos: segmentPos{log: at.log}, compaction: Compaction{2, 1, 3}},
+		{kind: kindWatermark, segmentPos: segmentPos{log: at.log}, offset: 2},
 	} {
 		f.Add(r.encode())
 	}
+	f.Add([]byte{kindWatermark, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := decodeJournalRecord(b)
+		if len(b) > 0 && b[0] == kindWatermark && len(b) != watermarkSize {
+			if err != nil || r.offset != noWatermark {
+				t.Fatalf("the malformed watermark %x became offset %d, %v", b, r.offset, err)
+			}
+			return
+		}
 		if err != nil {
 			return
 		}

@@ -117,6 +117,8 @@ func describeRecord(b []byte) string {
 		return fmt.Sprintf("unsynced %s bytes=%d offsets=[%d,%d) headers=%#08x", location, r.extentBytes, r.firstOffset, r.offset, r.headersCRC)
 	case kindSynced:
 		return fmt.Sprintf("synced log=%s offset=%d", r.log, r.offset)
+	case kindWatermark:
+		return fmt.Sprintf("watermark log=%s offset=%d", r.log, r.offset)
 	case kindTruncate:
 		if !r.shortensSegment {
 			return fmt.Sprintf("truncate log=%s end=%d generation=%d", r.log, r.offset, r.nextGeneration)
@@ -233,6 +235,9 @@ func dumpCheckpoint(fsys vfs.FS, name string, w io.Writer) error {
 		// "deleted" is the partition snapshot at the log start offset, which covers the deleted records.
 		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes",
 			v.logID(), v.start, v.end, v.generation, v.epochs, len(l.snapshot.bytes()), l.snapshotEnd, len(l.startSnapshot()))
+		if l.watermark.isSet {
+			fmt.Fprintf(w, " watermark=%d", l.watermark.offset)
+		}
 		if v.compaction != (Compaction{}) {
 			fmt.Fprintf(w, " %s", v.compaction.describe())
 		}

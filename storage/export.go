@@ -17,6 +17,7 @@ type Export struct {
 	snapshot      *lazySnapshot // the partition snapshot at snapshotEnd
 	startSnapshot []byte        // the one at the log start offset
 	snapshotEnd   record.Offset
+	watermark     savedWatermark
 }
 
 // Export returns the current state of a log.
@@ -25,11 +26,11 @@ func (lw *logWriter) Export(id LogID) (Export, error) {
 	if err := lw.checkUsable(); err != nil || l == nil {
 		return Export{}, err
 	}
-	return Export{View{l.state}, l.snapshot, l.startSnapshot(), l.snapshotEnd}, nil
+	return Export{View{l.state}, l.snapshot, l.startSnapshot(), l.snapshotEnd, l.watermark}, nil
 }
 
-// Import completes the copy of a log, which must already have all the batches. It sets the start offset and the
-// partition snapshots to those of the original. The snapshots are durable after the next checkpoint.
+// Import completes the copy of a log, which must already have all the batches. It sets the start offset, the
+// partition snapshots and the watermark to those of the original. The last two are durable after the next checkpoint.
 func (lw *logWriter) Import(id LogID, from Export) (View, error) {
 	v, err := lw.RaiseStart(id, from.View.Start(), from.startSnapshot)
 	if err != nil {
@@ -37,7 +38,7 @@ func (lw *logWriter) Import(id LogID, from Export) (View, error) {
 	}
 	assert.That(v.Start() == from.View.Start() && v.End() == from.View.End(), "storage: imported log differs from the original")
 	l := lw.logs[id]
-	l.snapshot, l.snapshotEnd = from.snapshot, from.snapshotEnd
+	l.snapshot, l.snapshotEnd, l.watermark = from.snapshot, from.snapshotEnd, from.watermark
 	l.setStartSnapshot(from.startSnapshot)
 	lw.markChanged(id)
 	return v, nil

@@ -152,7 +152,7 @@ func (lw *logWriter) Begin(writes []Write) *Group {
 		}
 	}
 
-	if err := g.write(); err != nil {
+	if err := g.write(writes); err != nil {
 		g.recordFailedFirstAppends()
 		g.failWrites(err)
 		return g
@@ -162,6 +162,7 @@ func (lw *logWriter) Begin(writes []Write) *Group {
 	for i := range g.results {
 		if g.results[i].Err == nil {
 			g.results[i].View = View{g.stages[g.stageOfWrite[i]].next}
+			lw.installWatermarks(writes[i].Watermarks)
 		}
 	}
 

@@ -48,7 +48,7 @@ func (st *logStage) journalBytes(largeBytes int64) (n int) {
 
 // write writes the stages to their segments and drafts the journal records, and syncs nothing. It sets g.empty if
 // there is nothing to write. On ErrNoSpace it removes what it has written; any other error fails the store.
-func (g *Group) write() error {
+func (g *Group) write(writes []Write) error {
 	size := 0
 	g.empty = true
 	for i := range g.stages {
@@ -58,9 +58,18 @@ func (g *Group) write() error {
 	if g.empty {
 		return nil
 	}
-	g.draft.Begin(size) // exact, so the slices that Add returns stay valid
+	for i := range writes {
+		size += len(writes[i].Watermarks) * (watermarkSize + journal.RecordOverhead)
+	}
+	g.draft.Begin(size) // enough for all records, so the slices that Add returns stay valid
 	err := g.writeStages()
 	if err == nil {
+		// The watermarks come last, since the group may create their logs.
+		for i := range writes {
+			if g.results[i].Err == nil {
+				draftWatermarks(&g.draft, writes[i].Watermarks)
+			}
+		}
 		return nil
 	}
 	if errors.Is(err, ErrNoSpace) {

@@ -25,6 +25,8 @@ const (
 	// The following kinds occur only after a Write with SkipJournal.
 	kindUnsynced = 10 // like kindExtent, but the segment was not synced
 	kindSynced   = 11 // the segments that begin below the offset were synced
+
+	kindWatermark = 12 // the log's high watermark; see Watermark
 )
 
 // A segmentPos is a byte position in a segment.
@@ -49,7 +51,7 @@ type journalRecord struct {
 
 	// offset is the new log end offset in an extent or a kindTruncate, the new log start offset in a
 	// kindStart, and both in a kindReset. In a kindReplace it is the offset after the new segment. For
-	// kindSynced, see that constant.
+	// kindSynced and kindWatermark, see those constants.
 	offset record.Offset
 
 	startSnapshot []byte // kindStart, kindReset: the partition snapshot at the new log start
@@ -78,12 +80,13 @@ const (
 	extentSize     = posHeaderSize + 8 + 16 + 4                     // length, first and next offset, header checksum
 	truncateSize   = posHeaderSize + 8 + 4 + 1 + 8 + indexEntrySize // offset, generation, flag, entries, last entry
 	compactionSize = logHeaderSize + 3*8                            // the three offsets of a Compaction
+	watermarkSize  = logHeaderSize + 8
 )
 
 // hasPos reports whether the record's encoding has all of segmentPos, rather than only the log.
 func (r *journalRecord) hasPos() bool {
 	switch r.kind {
-	case kindDelete, kindStart, kindReset, kindCompaction, kindSynced:
+	case kindDelete, kindStart, kindReset, kindCompaction, kindSynced, kindWatermark:
 		return false
 	}
 	return true
@@ -104,7 +107,7 @@ func (r *journalRecord) appendTo(b []byte) []byte {
 	case kindExtent, kindUnsynced:
 		b = appendInts(b, r.extentBytes, int64(r.firstOffset), int64(r.offset))
 		b = binary.BigEndian.AppendUint32(b, r.headersCRC)
-	case kindStart, kindSynced:
+	case kindStart, kindSynced, kindWatermark:
 		b = append(appendInts(b, r.offset), r.startSnapshot...)
 	case kindReset:
 		b = binary.BigEndian.AppendUint32(appendInts(b, r.offset), r.nextGeneration)
@@ -124,7 +127,7 @@ func (r *journalRecord) appendTo(b []byte) []byte {
 var errMalformedRecord = errors.New("malformed journal record")
 
 // decodeJournalRecord is the inverse of encode. It returns errMalformedRecord for an unknown kind, a wrong size or an
-// impossible value. The batches of the result alias b.
+// impossible value, except that a malformed kindWatermark becomes one without effect. The batches of the result alias b.
 func decodeJournalRecord(b []byte) (journalRecord, error) {
 	in := payloadReader{rest: b}
 	r := journalRecord{kind: in.u8()}
@@ -132,10 +135,14 @@ func decodeJournalRecord(b []byte) (journalRecord, error) {
 	if r.hasPos() {
 		r.base, r.generation, r.pos = in.offset(), in.u32(), in.i64()
 	}
-	if valid := r.decodeFields(&in); !valid || r.pos < 0 || in.failed || len(in.rest) > 0 {
-		return journalRecord{}, errMalformedRecord
+	valid := r.decodeFields(&in)
+	switch {
+	case valid && r.pos >= 0 && !in.failed && len(in.rest) == 0:
+		return r, nil
+	case r.kind == kindWatermark: // no other record depends on it
+		return journalRecord{kind: kindWatermark, offset: noWatermark}, nil
 	}
-	return r, nil
+	return journalRecord{}, errMalformedRecord
 }
 
 // decodeFields decodes what follows the segmentPos.
@@ -148,7 +155,7 @@ func (r *journalRecord) decodeFields(in *payloadReader) (valid bool) {
 	case kindExtent, kindUnsynced:
 		r.extentBytes, r.firstOffset, r.offset, r.headersCRC = in.i64(), in.offset(), in.offset(), in.u32()
 		return r.extentBytes > 0 && r.firstOffset < r.offset
-	case kindSynced:
+	case kindSynced, kindWatermark:
 		r.offset = in.offset()
 	case kindStart:
 		r.offset, r.startSnapshot = in.offset(), slices.Clone(in.takeRest())

@@ -13,7 +13,8 @@ type Log struct {
 	state       *logState
 	snapshot    *lazySnapshot // the partition snapshot at snapshotEnd
 	snapshotEnd record.Offset
-	rare        *rareLogState // nil in most logs
+	watermark   savedWatermark // at most state.end
+	rare        *rareLogState  // nil in most logs
 }
 
 // rareLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of

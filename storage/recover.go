@@ -220,6 +220,9 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 				return nil, err
 			}
 		}
+		if l.watermark.isSet {
+			rec.Watermark, rec.HasWatermark = l.watermark.offset, true
+		}
 		rec.Damage = l.reportedDamage()
 		rec.Unread = l.state.unreadable
 		rec.Incomplete = l.state.incomplete

@@ -154,6 +154,9 @@ func (r *replay) finish(seq journal.Seq, pos int64) (names []string, err error) 
 	if err := r.applyAllDeferred(); err != nil {
 		return nil, err
 	}
+	for _, l := range r.logs { //pawl:unordered each by itself
+		l.watermark.limit(l.state.end)
+	}
 	if names, err = r.set.fs.List(logsDir); err != nil {
 		return nil, fmt.Errorf("list %s: %w", logsDir, err)
 	}
@@ -173,6 +176,12 @@ func (r *replay) applyRecord(rec journalRecord) error {
 	l := r.logs[rec.log]
 	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
 	r.set.upgraded = r.set.upgraded || rec.kind >= kindRoll
+	if rec.kind == kindWatermark {
+		if l != nil {
+			l.applyWatermark(rec.offset)
+		}
+		return nil
+	}
 	// Consecutive unsynced extents are deferred, to be read together. Any other record of the log applies them first.
 	if l != nil {
 		if l.continuesDeferred(rec) {
@@ -390,7 +399,7 @@ func (r *replay) applyTruncate(l *replayedLog, rec journalRecord) error {
 	}
 	l.state = after
 	l.trimBatches()
-	l.revertTruncatedSnapshot()
+	l.revertTruncatedState()
 	l.applyStart(l.deferredStart)
 	l.deferredStart = journalRecord{}
 	return nil

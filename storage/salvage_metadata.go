@@ -60,6 +60,7 @@ type logMetadata struct {
 	snapshot, startSnapshot []byte
 	snapshotEnd             record.Offset
 	compaction              Compaction
+	watermark               savedWatermark // valid only if exact is set
 
 	corrupt bool     // the checkpoint records corruption
 	mark    *logMark // of an earlier salvage, or nil
@@ -163,7 +164,7 @@ func metadataOf(log *Log) *logMetadata {
 	l.exact, l.hasStart, l.endKnown, l.hasGeneration = true, true, true, true
 	l.start, l.end = v.start, v.end
 	l.generation = v.generation
-	l.compaction = v.compaction
+	l.compaction, l.watermark = v.compaction, log.watermark
 	l.snapshot, l.snapshotEnd = log.snapshot.bytes(), log.snapshotEnd
 	l.startSnapshot = log.startSnapshot()
 	l.corrupt, l.mark = v.damage != nil, log.salvageMark()
@@ -266,6 +267,11 @@ func (m *salvageMetadata) applyRecord(rec journalRecord) {
 	stillDeleted := l != nil && l.deleted && l.exact
 	certainlyAbsent := neverCreated || stillDeleted
 	switch {
+	case rec.kind == kindWatermark:
+		if l != nil {
+			l.watermark.update(rec.offset, l.end)
+		}
+		return
 	case rec.kind == kindReset:
 		l = m.addCreatedLog(rec.log, rec.offset, rec.nextGeneration)
 		l.startSnapshot = rec.startSnapshot
@@ -369,6 +375,7 @@ func (l *logMetadata) truncate(t truncation) {
 	l.start = min(l.start, t.offset)
 	l.end = min(l.end, t.offset)
 	l.compaction = l.compaction.truncated(t.offset)
+	l.watermark.limit(t.offset)
 	if l.snapshotEnd > t.offset {
 		l.revertToStartSnapshot()
 	}

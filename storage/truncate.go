@@ -62,12 +62,14 @@ func (sf *segmentFiles) applyTruncate(l *Log, r journalRecord) error {
 		}
 	}
 	l.state = after
-	l.revertTruncatedSnapshot()
+	l.revertTruncatedState()
 	return nil
 }
 
-// revertTruncatedSnapshot falls back to the snapshot at the log start if the newer one covers truncated batches.
-func (l *Log) revertTruncatedSnapshot() {
+// revertTruncatedState lowers the watermark to the log end, and falls back to the snapshot at the log start if the newer
+// one covers truncated batches.
+func (l *Log) revertTruncatedState() {
+	l.watermark.limit(l.state.end)
 	if l.snapshotEnd > l.state.end {
 		l.snapshot, l.snapshotEnd = encodedSnapshot(l.startSnapshot()), l.state.start
 	}

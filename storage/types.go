@@ -109,6 +109,8 @@ type Write struct {
 	Now record.Timestamp
 	// Source is the compaction state of the log that the batches were copied from.
 	Source Compaction
+	// Watermarks are saved with the write, and are as durable as it. They may belong to any log of the store.
+	Watermarks []Watermark
 }
 
 // EpochStart is a leader epoch and the first offset written in it.
@@ -149,6 +151,9 @@ type RecoveredLog struct {
 	// Incomplete is set if Damage is only missing bytes, which Store.Patch can restore. The other
 	// fields are valid.
 	Incomplete bool
+	// Watermark is the log's last saved high watermark, if HasWatermark is set.
+	Watermark    record.Offset
+	HasWatermark bool
 }
 
 // BatchInfo holds the fields of a batch from which producer state is built.

@@ -67,10 +67,7 @@ func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now
 	if !becomesLeaderless {
 		return
 	}
-	// A replica that an earlier unverified election has passed over may have records that the eligible ones lack.
-	if !slices.Contains(next.ELR, c.Node.Self) && !isUncompared(p, next) {
-		p.EnsureRare().IneligibleEpoch = next.LeaderEpoch
-	}
+	noteIneligible(p, next, c.Node.Self)
 	c.pending = append(c.pending, candidacy{partition: p, state: next, countedAt: now})
 	c.reportAt = now
 }
@@ -125,7 +122,7 @@ func (c *candidacies) isReportable(p *local.Partition) bool {
 	return ok && slices.Equal(state.ELR, []metadata.NodeID{c.Node.Self}) && !repair.AwaitsJournal(p)
 }
 
-// appendLog describes the log. An ineligible replica first describes the prefixes that end with its earlier epochs above
+// appendLog describes the log. An ineligible replica first describes the prefixes that end with its earlier epochs at or above
 // the high watermark, which show the controller whether it extends another log.
 func (c candidacy) appendLog(logs []candidate.Log) []candidate.Log {
 	p, r := c.partition, &c.partition.Replica
@@ -135,7 +132,7 @@ func (c candidacy) appendLog(logs []candidate.Log) []candidate.Log {
 	}
 	for _, epoch := range r.Epochs() {
 		log.End = epoch.Start
-		if p.OutsideISRAndELR && log.End > log.HighWatermark {
+		if p.OutsideISRAndELR && log.LastEpoch != record.NoEpoch && log.End >= log.HighWatermark {
 			logs = append(logs, log)
 		}
 		log.LastEpoch, log.LastEpochStart = epoch.Epoch, epoch.Start

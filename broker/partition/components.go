@@ -60,6 +60,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.localIO = localIO{Catalog: c, reader: &t.reader, writer: &t.writer, disk: &t.disk, repairer: t.repairer}
 	t.reader = reader{Catalog: c, table: t}
 	t.writer = writer{Catalog: c, table: t}
+	t.watermarks = watermarkSaver{Catalog: c, writer: &t.writer}
 	t.deletions = deletionManager{Catalog: c, table: t, checkAt: clock.Never, startJobs: map[*local.Partition]logStartJobs{}}
 	t.isr = isrManager{Catalog: c, table: t}
 	t.follower = follower{Catalog: c, table: t}
@@ -94,6 +95,7 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 		{NextWake: t.throttles.nextWake, Wake: t.throttles.wake, WakeAlways: true, Configure: t.throttles.configure},
 		{NextWake: t.copies.nextWake, Wake: t.copies.wake},
 		{NextWake: t.deletions.nextWake, Wake: t.deletions.wake, Jobs: []job.Job{job.RaiseStart{}}, Done: t.deletions.jobDone},
+		{NextWake: t.watermarks.nextWake, Wake: t.watermarks.wake, Jobs: []job.Job{job.SaveWatermarks{}}, Done: t.watermarks.jobDone},
 		{NextWake: func() clock.Instant { return t.produces.sweepAt }, Wake: t.produces.expire},
 		expiring(resolver.NextWake, t.schemas.expire),
 		expiring(t.remoteLookups.deadlines.Next, t.remoteLookups.expire),

@@ -80,8 +80,8 @@ func (f *follower) retainCommitted(p *local.Partition, resp *wire.FetchedPartiti
 	return true
 }
 
-// committedEnd returns the end of the records that a follower must take for committed. After a crash, its high watermark
-// is only that of the last checkpoint. That is harmless while the metadata guarantees a complete leader, but a recovered
+// committedEnd returns the end of the records that a follower must take for committed. A crash may have lowered its high
+// watermark, if only by the last moments. That is harmless while the metadata guarantees a complete leader, but a recovered
 // quorum or an unverified election guarantees none for the records from before it.
 func committedEnd(p *local.Partition, state *metadata.Partition) record.Offset {
 	r := &p.Replica

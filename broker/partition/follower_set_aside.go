@@ -28,18 +28,13 @@ func noteDoubtfulTail(p *local.Partition, state *metadata.Partition, from record
 	}
 }
 
-// setsTailAside reports whether a follower may give up a doubtful tail without an operator. It may where quorum commit
-// has an effect, since one late node then suffices for an unverified election, and where the leader commits alone, which
-// reuses the tail's offsets anyway. It also may if it ran during that election without being eligible, since its log has
-// then lost a comparison with the leader's. A former replica that a reassignment brings back may not, because an operator
-// does that in order to elect it.
+// setsTailAside reports whether a follower may give up a doubtful tail without an operator. A former replica that a
+// reassignment brings back may not, because an operator does that in order to elect it.
 func (f *follower) setsTailAside(p *local.Partition, state *metadata.Partition) bool {
-	minISR := f.Image.EffectiveMinISR(state)
-	exceedsWriteQuorum := len(state.Replicas)-len(state.Adding) > max(2, minISR)
-	usesQuorum := p.Topic.Config.QuorumCommit && exceedsWriteQuorum
-	wasIneligible := p.Rare.IneligibleEpoch == state.UnverifiedEpoch
-	return f.Image.FeatureLevel() >= metadata.LevelClusterDefaults &&
-		(usesQuorum || minISR == 1 || wasIneligible) && !slices.Contains(state.Adding, f.Node.Self)
+	if slices.Contains(state.Adding, f.Node.Self) {
+		return false
+	}
+	return p.Saves.Has(local.HasWatermark) || f.setsUnknownTailAside(p, state)
 }
 
 // saveTail submits the job that sets a tail aside, unless that is running or would fail as it did before.

@@ -14,6 +14,9 @@ import (
 // initFromLog initialises p from its last snapshot and the batches that were appended after it.
 func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
 	p.View = rec.View
+	if rec.HasWatermark {
+		p.Saves |= local.HasWatermark
+	}
 	// If the snapshot cannot be decoded, err skips the steps that need it, and is handled at the end.
 	state, highWatermark, err := decodeRecovered(rec, at.Now)
 	p.Replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))

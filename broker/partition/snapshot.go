@@ -44,11 +44,11 @@ func (d dirLogs) takeSnapshots() []storage.Snapshot {
 	dirty := d.Changed
 	d.Changed = d.Changed[:0]
 	for _, p := range dirty {
-		p.Dirty = false
+		p.Saves &^= local.SnapshotQueued
 		switch {
 		case !p.IsOpen(): // it was dropped
 		case p.Truncating || d.table.mover.HoldsJobs(p): // its producer state does not match its log
-			p.Dirty = true
+			p.Saves |= local.SnapshotQueued
 			d.Changed = append(d.Changed, p)
 		default:
 			snapshots = append(snapshots, storage.Snapshot{Log: p.LogID(), Encode: snapshotOf(p)})
@@ -118,10 +118,11 @@ func decodeSnapshot(b []byte, now clock.Instant) (producer.State, record.Offset,
 
 // decodeRecovered is decodeSnapshot for a recovered log. A snapshot proves no commit of the batches that follow it. Its
 // high watermark is above those if it was taken at a log start, below which the log has since been truncated.
+// The watermark that the log has saved is usually newer than the snapshot's.
 func decodeRecovered(rec *storage.RecoveredLog, now clock.Instant) (producer.State, record.Offset, error) {
 	state, highWatermark, err := decodeSnapshot(rec.Snapshot, now)
 	if len(rec.After) > 0 {
 		highWatermark = min(highWatermark, max(rec.After[0].BaseOffset, rec.View.Start()))
 	}
-	return state, highWatermark, err
+	return state, max(highWatermark, rec.Watermark), err
 }

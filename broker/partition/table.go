@@ -36,6 +36,7 @@ type Table struct {
 	localIO          localIO           // reads and appends for this broker's coordinators
 	reader           reader            // decides what a consumer or a follower may read
 	writer           writer            // submits appends and handles their results
+	watermarks       watermarkSaver    // saves high watermarks in the journal
 	deletions        deletionManager   // raises log start offsets, as for DeleteRecords
 	isr              isrManager        // runs the replicas' timers and sends their ISR proposals
 	follower         follower          // applies the leaders' fetch responses
@@ -118,6 +119,7 @@ func (t *Table) applyReplicaOutput(p *local.Partition, before observedState, rep
 	if after.highWatermark != before.highWatermark {
 		t.propagateHighWatermark(p)
 		t.catalog.MarkChanged(p)
+		t.watermarks.changed(p, at.Now)
 		t.deletions.followLeaderStart(p, out)
 		t.checkTier(p)
 		if committedOldTail(p, at.Now) {
@@ -176,6 +178,9 @@ func (t *Table) submitPinned(p *local.Partition, j job.Job, pin batchPin, out *O
 		if !a.Fetched {
 			q := &t.writer.pins[p.Dir]
 			q.pins = append(q.pins, pin)
+		}
+		if a.Watermarks = t.watermarks.takeFor(p.Dir, &a.Write); a.Watermarks != nil {
+			j = a
 		}
 	}
 	out.Jobs = append(out.Jobs, job.In(p.Dir, j))

@@ -171,6 +171,9 @@ func (pw *writer) jobDone(j *job.Append, res *job.Result, at Moment, out *Out) {
 		return
 	}
 	pw.unsynced = nil
+	if res.Err != nil {
+		pw.table.watermarks.retry(j.Watermarks, at.Now)
+	}
 	pw.appendDone(j, res, at, out)
 	pw.unpinRequest(res.Dir, j, out)
 }
@@ -241,6 +244,7 @@ func (pw *writer) appendDone(j *job.Append, res *job.Result, at Moment, out *Out
 // keeps it in p.Rare.PendingCompaction for expectedCompaction.
 func (pw *writer) newWrite(p *local.Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	pw.table.live.countAppend(p, batches, at.Now)
+	pw.table.watermarks.beforeAppend(p, at.Now)
 	cfg := &p.Topic.Config
 	from, to := batches[0].BaseOffset(), p.Replica.LogEnd()
 	state := p.View.Compaction()

@@ -12,7 +12,7 @@ func TestRecoveryResultKeepsEveryField(t *testing.T) {
 	damage := &storage.DamageError{File: "f", Pos: 1, What: "corrupt"}
 	log := storage.RecoveredLog{
 		ID: storage.LogID{Partition: 1}, Snapshot: []byte{1}, After: []storage.BatchInfo{{LastOffset: 1}},
-		Damage: damage, Unread: true, TailLost: true, Incomplete: true,
+		Damage: damage, Unread: true, TailLost: true, Incomplete: true, Watermark: 1, HasWatermark: true,
 	}
 	want := &storage.Recovered{
 		QuorumDamage: damage, QuorumBackup: "backup", Logs: []storage.RecoveredLog{log}, Quorum: [][]byte{{1}},

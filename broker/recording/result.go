@@ -212,6 +212,8 @@ func (c *coder) recovered(p **storage.Recovered) {
 		c.boolean(&l.Unread)
 		c.boolean(&l.TailLost)
 		c.boolean(&l.Incomplete)
+		number(c, &l.Watermark)
+		c.boolean(&l.HasWatermark)
 	})
 	list(c, &r.Quorum, c.quorumRecord)
 	c.optionalDamage(&r.QuorumDamage)

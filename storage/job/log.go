@@ -30,6 +30,21 @@ func (j Append) bytes() (n int64) {
 	return n
 }
 
+// SaveWatermarks journals high watermarks that no Append has carried. They are synced unless PageCache is set.
+type SaveWatermarks struct {
+	Watermarks []storage.Watermark
+	PageCache  bool
+}
+
+func (SaveWatermarks) Lane() Lane { return Logs }
+func (j SaveWatermarks) String() string {
+	return fmt.Sprintf("save watermarks logs=%d", len(j.Watermarks))
+}
+func (SaveWatermarks) spec() spec { return spec{survives: noSpace} }
+func (j SaveWatermarks) run(h *Holder, r *Result) {
+	r.Err = h.store().SaveWatermarks(j.Watermarks, j.PageCache)
+}
+
 // Truncate removes every batch that extends beyond End. If Replay is not 0, the result also has the
 // input for rebuilding producer state, in Snapshot and After. Replay is then the number of data batches
 // to return per producer. Collecting them may be slow.

@@ -16,6 +16,7 @@ type Directory struct {
 	Changed      []*Partition          // need a snapshot in the next checkpoint
 	StaleResults map[storage.LogID]int // counts the results still to come for dropped partitions
 	Unreadable   []*Partition          // logs that had a read error at startup
+	Watermarks   WatermarkQueue
 }
 
 // Arguments of diskspace.Monitor.AllowsWrite.
@@ -32,9 +33,9 @@ func (c *Catalog) SpaceOf(p *Partition) *diskspace.Monitor { return &c.Dirs[p.Di
 
 // MarkChanged includes a partition in the next checkpoint of its directory.
 func (c *Catalog) MarkChanged(p *Partition) {
-	if !p.Dirty {
+	if !p.Saves.Has(SnapshotQueued) {
 		d := c.DirOf(p)
-		p.Dirty = true
+		p.Saves |= SnapshotQueued
 		d.Changed = append(d.Changed, p)
 	}
 }

@@ -35,7 +35,7 @@ type Partition struct {
 	WakeAt               clock.Instant // deadline in isrManager.timers, or clock.Never
 	Index                int32
 	UnderReplicatedIndex int32   // position in isrManager.underReplicated, or -1
-	Dirty                bool    // changed since the last checkpoint began
+	Saves                Saves   // what is saved on disk, or due to be
 	IsFetching           bool    // the broker's fetcher is copying it from a leader
 	UncleanLeader        bool    // it has won an unclean election, and is still recovering (KIP-704)
 	OutsideISRAndELR     bool    // neither leader nor in the ISR or ELR, so its log may be discarded
@@ -46,6 +46,18 @@ type Partition struct {
 	QuorumCommit  bool  // in the last assignment, for metrics
 	AppendedBytes int64 // since the partition was opened
 }
+
+// Saves is a set of flags.
+type Saves uint8
+
+const (
+	SnapshotQueued  Saves = 1 << iota // the partition is in Directory.Changed
+	WatermarkQueued                   // it is in Directory.Watermarks
+	HasWatermark                      // its log saves its high watermark, so a crash has lowered that by moments at most
+)
+
+// Has reports whether a flag is set.
+func (s Saves) Has(flag Saves) bool { return s&flag != 0 }
 
 // LogID returns the id of the partition's log.
 func (p *Partition) LogID() storage.LogID {

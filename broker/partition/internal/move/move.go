@@ -368,9 +368,14 @@ func (mv *Mover) switchDir(out *local.Out) {
 	m.target.Replicas++
 	// The partition's next snapshot belongs in the target's checkpoint, and no longer in the source's.
 	source.Changed = slices.DeleteFunc(source.Changed, func(other *local.Partition) bool { return other == p })
+	source.Watermarks.Remove(p)
 	p.Dir = m.target.Index
-	p.Dirty = false
+	p.Saves &^= local.SnapshotQueued
 	mv.MarkChanged(p)
+	if p.Saves.Has(local.HasWatermark) { // it may have risen since the copy was completed
+		const atOnce = 0
+		mv.QueueWatermark(p, atOnce)
+	}
 	mv.host.SegmentsReplaced(p)
 	mv.endMove(out)
 }

@@ -1,0 +1,126 @@
+package storage_test
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const noWatermark record.Offset = -1
+
+// watermarkWorld changes one log, whose watermark the appends of a second log may carry.
+type watermarkWorld struct {
+	*statetest.Case
+	disk  *simdisk.Disk
+	store *storage.Store
+	ends  map[storage.LogID]record.Offset
+	// possible has the watermarks since the last one that was synced, the current one last.
+	possible []record.Offset
+}
+
+func (w *watermarkWorld) must(err error) { w.Require(err == nil, "%v", err) }
+
+func (w *watermarkWorld) current() record.Offset { return w.possible[len(w.possible)-1] }
+
+func (w *watermarkWorld) set(offset record.Offset, synced bool) {
+	if synced {
+		w.possible = nil
+	}
+	w.possible = append(w.possible, offset)
+}
+
+// save saves a watermark, which is sometimes impossible, alone or with an append.
+func (w *watermarkWorld) save(id, carrier storage.LogID) {
+	offset, pageCache := record.Offset(w.IntN(int(w.ends[id])+4)-1), w.OneIn(2)
+	watermarks := []storage.Watermark{{Log: id, Offset: offset}, {Log: storage.LogID{Partition: 99}}}
+	if w.OneIn(4) {
+		w.disk.SetCapacity(w.disk.Used())
+		defer w.disk.SetCapacity(-1)
+	}
+	var err error
+	if w.OneIn(3) {
+		err = w.store.SaveWatermarks(watermarks, pageCache)
+	} else {
+		err = w.append(carrier, pageCache, watermarks)
+	}
+	if errors.Is(err, storage.ErrNoSpace) {
+		w.Reached("full disk", true)
+		return
+	}
+	w.must(err)
+	if offset < 0 || offset > w.ends[id] {
+		w.Reached("impossible watermark", true)
+		offset = w.current()
+	}
+	w.set(offset, !pageCache)
+}
+
+func (w *watermarkWorld) append(id storage.LogID, pageCache bool, watermarks []storage.Watermark) error {
+	write := unsyncedWrite(w.ends[id], 600)
+	write.Log, write.PageCache, write.Watermarks = id, pageCache, watermarks
+	result := w.store.Commit([]storage.Write{write})[0]
+	if result.Err == nil {
+		w.ends[id] = result.View.End()
+	}
+	return result.Err
+}
+
+// restart crashes the store, and requires one of the possible watermarks, as far as the log reaches.
+func (w *watermarkWorld) restart(id storage.LogID) {
+	w.disk = w.disk.Crash(rand.New(rand.NewPCG(uint64(w.IntN(1<<20)), 1)))
+	store, recovered, err := storage.Open(w.disk, storage.DefaultConfig())
+	w.must(err)
+	w.store = store
+	for _, log := range recovered.Logs {
+		w.Require(log.Damage == nil, "%v", log.Damage)
+		w.ends[log.ID] = log.View.End()
+		if log.ID != id {
+			w.Require(!log.HasWatermark, "another log has the watermark %d", log.Watermark)
+			continue
+		}
+		got := noWatermark
+		if log.HasWatermark {
+			got = log.Watermark
+		}
+		w.Reached("watermark that outlived its records", w.possible[0] > log.View.End())
+		isPossible := slices.ContainsFunc(w.possible, func(o record.Offset) bool { return got == min(o, log.View.End()) })
+		w.Require(isPossible, "recovered %d in a log that ends at %d, want one of %d", got, log.View.End(), w.possible)
+		w.set(got, true)
+	}
+}
+
+func TestGeneratedWatermarks(t *testing.T) {
+	id, other := ids()[0], ids()[1]
+	statetest.Check(t, 3, func(c *statetest.Case) {
+		w := &watermarkWorld{Case: c, disk: simdisk.New(), ends: map[storage.LogID]record.Offset{}, possible: []record.Offset{noWatermark}}
+		w.restart(id)
+		w.must(w.append(id, false, nil))
+		w.must(w.append(other, false, nil))
+		for range 30 {
+			switch c.IntN(10) {
+			case 0:
+				end := record.Offset(c.IntN(int(w.ends[id]) + 1))
+				view, err := w.store.Truncate(id, end)
+				w.must(err)
+				w.set(min(w.current(), view.End()), end < w.ends[id])
+				w.ends[id] = view.End()
+			case 1:
+				w.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
+				w.must(w.store.BeginCheckpoint(nil))
+				w.must(w.store.FinishCheckpoint())
+				w.set(w.current(), true)
+			case 2:
+				w.restart(id)
+			default:
+				w.save(id, ids()[c.IntN(2)])
+			}
+		}
+		w.restart(id)
+	}, "full disk", "impossible watermark", "watermark that outlived its records")
+}
