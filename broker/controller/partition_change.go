@@ -17,8 +17,8 @@ import (
 //   - Restarted: the ELR members whose process has restarted, so that their files may have lost records. If
 //     the ELR has several members, a restarted one is elected only after their logs have been compared,
 //     unless an unclean election is allowed.
-//   - LastKnownELR: while there is no leader, the best candidates for an unclean election. It normally holds
-//     just the last leader.
+//   - LastKnownELR: while there is no leader, the best candidates for an unclean election. The last leader comes
+//     first, and then the replicas that have left the ELR by crashing with pawl.flush=os.
 //   - Adding and Removing: the replicas that a reassignment adds and removes. The target replicas are those
 //     that remain afterwards.
 //
@@ -118,7 +118,7 @@ func (d *draft) buildPartitionChange(
 	}
 	to.Restarted = intersect(to.ELR, to.Restarted) // only ELR members are marked as restarted
 	to.Leader = leader
-	to.LastKnownELR = nextLastKnownELR(p, &to, nodesWithLostLogs(incomplete))
+	to.LastKnownELR = d.nextLastKnownELR(p, &to, incomplete)
 
 	// Bump the epochs, if anything has changed.
 	to.LeaderEpoch, to.Epoch = p.LeaderEpoch, p.Epoch
@@ -170,15 +170,20 @@ func (d *draft) nextReplicasAndISR(p *metadata.Partition, to metadata.Partition)
 
 // nextLastKnownELR returns the LastKnownELR of to after the election. It is set to the last leader when the
 // partition becomes leaderless, and never includes a replica whose log is lost.
-func nextLastKnownELR(p, to *metadata.Partition, lostLogs []metadata.NodeID) []metadata.NodeID {
+func (d *draft) nextLastKnownELR(p, to *metadata.Partition, incomplete []incompleteReplica) []metadata.NodeID {
 	if to.Leader != metadata.NoNode {
 		return nil
 	}
-	usable := func(list []metadata.NodeID) []metadata.NodeID { return without(intersect(to.Replicas, list), lostLogs) }
+	lostLogs := nodesWithLostLogs(incomplete)
+	usable := func(list []metadata.NodeID) []metadata.NodeID { return without(intersect(list, to.Replicas), lostLogs) }
 	if p.Leader != metadata.NoNode {
 		return usable([]metadata.NodeID{p.Leader})
 	}
 	lastKnown := usable(p.LastKnownELR)
+	if d.image.FeatureLevel() >= metadata.LevelWatermark {
+		crashed := usable(intersect(p.ELR, incompleteNodes(incomplete)))
+		lastKnown = append(lastKnown, without(crashed, lastKnown)...)
+	}
 	// If the last leader's log is lost and the last eligible replica has shut down uncleanly, fall back to
 	// the previous ELR.
 	if len(lastKnown) == 0 && len(to.ISR) == 0 && len(to.ELR) == 0 {
@@ -286,7 +291,8 @@ func (d *draft) electUnclean(p, to *metadata.Partition, mode electionMode) (meta
 		// A topic with pawl.flush=os acknowledges writes before they are synced. It accepts that a
 		// power failure loses records, so its last leader is elected anyway. Kafka does this for all topics.
 		// Recovering means that the partition has already given up records; see changesForRestart.
-		preference = lastLeaders
+		// The other former members must wait for a comparison; see package candidate.
+		preference = lastLeaders[:min(1, len(lastLeaders))]
 	}
 	var up []metadata.NodeID
 	for _, n := range preference {

@@ -109,8 +109,8 @@ type (
 		// ISR.
 		ELR []NodeID
 		// LastKnownELR holds the last leader of a leaderless partition, or its last ELR
-		// if that leader's log is lost. It is empty while the partition has a leader.
-		// The name is Kafka's, whose list has at most one node.
+		// if that leader's log is lost. From LevelWatermark, the replicas that leave the ELR by
+		// crashing with pawl.flush=os follow. It is empty while the partition has a leader.
 		LastKnownELR []NodeID
 		// Adding and Removing are the replicas that a reassignment in progress adds and
 		// removes (KIP-455). Both are subsets of Replicas. A replica that is in both was

@@ -87,7 +87,8 @@ func logElection(image metadata.Image, election candidate.Election, out *Out) {
 	// Best has the replicas with the most advanced log, and Behind the others that reported.
 	best := election.Best[0]
 	if !slices.Contains(election.Partition.ELR, best.Node) {
-		warn("electing an ineligible replica, whose log continues that of the eligible replica that has returned", slog.Int("node", int(best.Node)))
+		warn("electing an ineligible replica, which has the best log of those that returned within pawl.recovery.wait.ms",
+			slog.Int("node", int(best.Node)))
 	} else if election.Unverified {
 		assert.Reached("office: a restarted replica is elected without a comparison")
 		warn("electing a restarted replica without comparing its log: no other eligible replica returned within pawl.recovery.wait.ms",

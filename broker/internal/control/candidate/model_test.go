@@ -154,8 +154,13 @@ func TestGeneratedUncleanElections(t *testing.T) {
 		} else if automatic && len(up) < len(s.p.Replicas) {
 			wait = returnWait
 		}
-		want := up[0] // a first choice without a report wins
-		if len(ranked) > 0 && ranked[0].Node == want {
+		want := up[0] // a first choice without a report wins, unless it has restarted and may await its journal
+		hasRestarted := slices.Contains(s.p.Restarted, want)
+		if len(ranked) == 0 && hasRestarted && automatic {
+			c.Reached("no report beside a restarted first choice", true)
+			want, wait = metadata.NoNode, time.Hour
+		}
+		if len(ranked) > 0 && (ranked[0].Node == want || hasRestarted) {
 			if len(where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch })) > 0 {
 				ranked = where(ranked, func(c Candidate) bool { return c.LastEpoch >= s.p.UncleanEpoch || c.LastEpoch == record.NoEpoch })
 			}

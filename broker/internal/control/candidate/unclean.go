@@ -66,6 +66,10 @@ func (u *Unclean) Choose(
 	reported := u.reported(image, p, up)
 	// Even the only replica that is up must report, since it may have failed with the leader and not be fenced yet.
 	needsReports := awaited > 1 || automatic && len(p.Replicas) > 1
+	// If no replica reports, a restarted one may await its journal, and could take no writes. The wait then begins again.
+	if w.expired && automatic && len(reported) == 0 && slices.Contains(p.Restarted, up[0]) {
+		*w = wait{}
+	}
 	if needsReports && len(reported) < awaited && !w.expired {
 		if u.waits == nil {
 			u.waits = map[leaderless]*wait{}
@@ -78,9 +82,9 @@ func (u *Unclean) Choose(
 }
 
 // mostAdvanced returns the first of the best logs. Nothing is known against a first choice that has not reported,
-// unless it is the sole ELR member and has restarted: it then awaits its journal.
+// unless it has restarted: it may then await its journal.
 func mostAdvanced(p *metadata.Partition, firstChoice metadata.NodeID, reported []Candidate) metadata.NodeID {
-	mustReport := len(p.ELR) == 1 && slices.Contains(p.Restarted, firstChoice)
+	mustReport := slices.Contains(p.Restarted, firstChoice)
 	if len(reported) == 0 || reported[0].Node != firstChoice && !mustReport {
 		return firstChoice
 	}

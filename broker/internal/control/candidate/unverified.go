@@ -12,20 +12,20 @@ import (
 const startWait = 12 * time.Second
 
 // unverifiedElection ends the wait for another eligible replica. The candidates may be old copies, so the logs of the
-// ineligible replicas are compared too, and one that provably extends the best candidate's wins. If such a log is more
-// advanced without that proof, either may lack committed records, and the wait goes on.
+// ineligible replicas are compared too, and a more advanced one wins if it provably has the best candidate's committed
+// records. Without that proof the candidate wins, and the other replica keeps what it knows to be committed.
 func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, quorum Quorum) (Election, bool) {
-	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
-	grace := rs.grace(image, p, ineligible, quorum)
-	if len(rs.reported(image, p, p.Replicas)) < image.EffectiveMinISR(p) {
-		quorum = nil // an earlier election could commit nothing, and may make the absent replica diverge
+	savesWatermarks := image.FeatureLevel() >= metadata.LevelWatermark
+	unsynced := savesWatermarks && awaitsAbsentELR(image, p)
+	if unsynced {
+		candidates = rs.reported(image, p, p.LastKnownELR)
 	}
-	isWaiting := func(c Candidate) bool { return wait < 0 || waited(quorum, p, candidates, c, wait, grace)-grace < wait }
-	if len(candidates) <= int(p.Quorum.MaxBehind) || slices.ContainsFunc(candidates, isWaiting) {
+	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
+	if len(candidates) <= int(p.Quorum.MaxBehind) || !rs.waitHasExpired(image, p, candidates, ineligible, wait, quorum) {
 		return Election{}, false
 	}
 	e := rankCandidates(p, candidates)
-	e.Unverified, e.Doubtful = true, wait != 0
+	e.Unverified, e.Doubtful = true, wait != 0 || unsynced
 	best := e.Best[0]
 	ahead := slices.DeleteFunc(rs.reported(image, p, ineligible), func(c Candidate) bool {
 		// It may have records that an election or a deletion has given up since.
@@ -36,8 +36,34 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 		return e, true
 	}
 	winner := firstBest(p, ahead)
+	if !rs.extends(winner, best.Log) {
+		return e, savesWatermarks // otherwise that replica may not know what it has committed, so the wait goes on
+	}
 	e.Best, e.Behind = []Candidate{winner}, append(e.Behind, e.Best...)
-	return e, rs.extends(winner, best.Log)
+	return e, true
+}
+
+// awaitsAbsentELR reports whether no eligible replica is up. The candidates are then the replicas that have left the ELR by
+// crashing with pawl.flush=os. Under quorum commit they stay in the ELR.
+func awaitsAbsentELR(image metadata.Image, p *metadata.Partition) bool {
+	isUp := func(n metadata.NodeID) bool {
+		b, ok := image.Broker(n)
+		return ok && b.Active()
+	}
+	return !p.Quorum.Active() && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, isUp)
+}
+
+// waitHasExpired reports whether every candidate has waited for the absent replicas, and then for the reports of the
+// ineligible ones.
+func (rs *Reports) waitHasExpired(
+	image metadata.Image, p *metadata.Partition, candidates []Candidate, ineligible []metadata.NodeID, wait time.Duration, quorum Quorum,
+) bool {
+	grace := rs.grace(image, p, ineligible, quorum)
+	if len(rs.reported(image, p, p.Replicas)) < image.EffectiveMinISR(p) {
+		quorum = nil // an earlier election could commit nothing, so the voters' wait does not count
+	}
+	isWaiting := func(c Candidate) bool { return waited(quorum, p, candidates, c, wait, grace)-grace < wait }
+	return wait >= 0 && !slices.ContainsFunc(candidates, isWaiting)
 }
 
 // waited returns how long a candidate has waited for all the eligible replicas that have not reported.
@@ -69,12 +95,15 @@ func (rs *Reports) grace(image metadata.Image, p *metadata.Partition, nodes []me
 	return grace
 }
 
-// extends reports whether c has every committed record of another log: c has committed up to that log's end, or has its
-// last record.
+// extends reports whether c has every committed record of another log. It has if it has committed up to that log's end, or
+// has its last record. It also has if it has committed a record of a later epoch, whose leader had all that was committed.
 func (rs *Reports) extends(c Candidate, other Log) bool {
 	r := rs.byNode[c.Node]
 	for i := r.index[c.ID]; i >= 0 && r.logs[i].ID == c.ID; i-- {
-		if prefix := r.logs[i]; prefix.LastEpoch == other.LastEpoch && prefix.End >= other.End {
+		prefix := r.logs[i]
+		hasLastRecord := prefix.LastEpoch == other.LastEpoch && prefix.End >= other.End
+		committedLaterEpoch := prefix.LastEpoch > other.LastEpoch && prefix.LastEpochStart < c.HighWatermark
+		if hasLastRecord || committedLaterEpoch {
 			return true
 		}
 	}

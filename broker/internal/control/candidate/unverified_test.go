@@ -14,7 +14,7 @@ import (
 // describe returns the report of a log whose records have the given leader epochs.
 func describe(p *metadata.Partition, epochs []record.LeaderEpoch, highWatermark int, waited time.Duration) (logs []Log) {
 	for end := 1; end <= len(epochs); end++ {
-		if last := epochs[end-1]; end == len(epochs) || epochs[end] != last && end > highWatermark {
+		if last := epochs[end-1]; end == len(epochs) || epochs[end] != last && end >= highWatermark {
 			logs = append(logs, Log{
 				ID: storage.LogID{Topic: p.Topic}, LeaderEpoch: p.LeaderEpoch, LastEpoch: last, LastEpochStart: record.Offset(slices.Index(epochs, last)),
 				HighWatermark: record.Offset(highWatermark), End: record.Offset(end), LeaderlessFor: waited,
@@ -32,14 +32,9 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2, 3}, ELR: []metadata.NodeID{1, 3}, Restarted: []metadata.NodeID{1},
 		Leader: metadata.NoNode, LeaderEpoch: 100,
 	}
-	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.NewestLevel}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
-		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	statetest.Check(t, 100, func(c *statetest.Case) {
+	statetest.Check(t, 200, func(c *statetest.Case) {
+		level := metadata.LevelWatermark - metadata.FeatureLevel(c.IntN(2))
+		image := imageWithTwoBrokers(t, level, p)
 		// The two tails have different epochs, since one leader writes each.
 		extend := func(log []record.LeaderEpoch, epoch record.LeaderEpoch) []record.LeaderEpoch {
 			for range c.IntN(3) {
@@ -60,7 +55,9 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		c.Require(len(reports.ReadyElections(image, 1, wait)) == 0, "the election does not wait for a running replica's report")
 		// The log of another partition, which does extend node 1's, may come first.
 		neighbour := describe(&metadata.Partition{Topic: metadata.TopicID{2}}, eligible[:len(eligible)*c.IntN(2)], 0, 0)
-		reports.Put(2, 2, append(neighbour, describe(p, other, c.IntN(len(common)+1), 0)...))
+		highWatermark := c.IntN(len(other) + 1)
+		reports.Put(2, 2, append(neighbour, describe(p, other, highWatermark, 0)...))
+		committedLaterEpoch := highWatermark > 0 && other[highWatermark-1] > slices.Max(eligible)
 
 		want, got := metadata.NodeID(1), metadata.NoNode
 		switch {
@@ -69,15 +66,69 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		case len(eligible) == len(common) && len(other) > len(common):
 			c.Reached("extension", true)
 			want = 2
+		case slices.Max(other) > slices.Max(eligible) && (committedLaterEpoch || highWatermark >= len(eligible)):
+			c.Reached("committed fork", true)
+			want = 2
+		case highWatermark > len(common):
+			return // node 1's tail was never committed, so either choice is safe
 		case slices.Max(other) > slices.Max(eligible):
 			c.Reached("later fork", true)
-			want = metadata.NoNode
+			if level < metadata.LevelWatermark {
+				want = metadata.NoNode
+			}
 		}
 		for _, e := range reports.ReadyElections(image, 2, wait) {
 			got = e.Best[0].Node
 		}
 		c.Require(got == want, "%v beside %v elects %d, want %d", eligible, other, got, want)
-	}, "extension", "later fork", "deleted records that the other log has")
+	}, "extension", "later fork", "committed fork", "deleted records that the other log has")
+}
+
+func imageWithTwoBrokers(t *testing.T, level metadata.FeatureLevel, p *metadata.Partition) metadata.Image {
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+		&metadata.SetFeatureLevel{Level: level}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+// Nodes 1 and 2 run, and node 2 has the longer log. Node 3 is absent. With pawl.flush=os, a crash takes a replica from the
+// ELR to the last known ELR.
+func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
+	const wait = time.Minute
+	type nodes = []metadata.NodeID
+	for name, tc := range map[string]struct {
+		level          metadata.FeatureLevel
+		elr, lastKnown nodes
+		waited         time.Duration
+		want           metadata.NodeID
+	}{
+		"the best former member":         {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait, 2},
+		"a replica that continues it":    {metadata.LevelWatermark, nodes{3}, nodes{3, 1}, wait, 2},
+		"the last leader has died again": {metadata.LevelWatermark, nil, nodes{3, 1, 2}, wait + returnWait, 2},
+		"before the end of the wait":     {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait - 1, metadata.NoNode},
+		"replicas that were out of sync": {metadata.LevelWatermark, nodes{3}, nodes{3}, wait, metadata.NoNode},
+		"an earlier feature level":       {metadata.LevelWatermark - 1, nodes{3}, nodes{1}, wait, metadata.NoNode},
+	} {
+		p := &metadata.Partition{
+			Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ELR: tc.elr, LastKnownELR: tc.lastKnown, Leader: metadata.NoNode, LeaderEpoch: 1,
+		}
+		var reports Reports
+		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, tc.waited))
+		reports.Put(2, 2, describe(p, make([]record.LeaderEpoch, 2), 0, tc.waited))
+		got := metadata.NoNode
+		for _, e := range reports.ReadyElections(imageWithTwoBrokers(t, tc.level, p), 2, wait) {
+			if got = e.Best[0].Node; !e.Doubtful {
+				t.Errorf("%s: the absent replica would not keep its records", name)
+			}
+		}
+		if got != tc.want {
+			t.Errorf("%s: elected %d, want %d", name, got, tc.want)
+		}
+	}
 }
 
 type allInContact struct{ Quorum }
