@@ -65,6 +65,16 @@ type transfers struct {
 // can read them.
 func (q *Quorum) EnableSnapshotChunks() { q.transfers.chunksEnabled = true }
 
+// SnapshotBytesSent returns how much of a snapshot in transfer a member has acknowledged, or 0 if there is none.
+func (q *Quorum) SnapshotBytesSent(node NodeID) int64 {
+	for _, s := range q.transfers.outgoing {
+		if nodeOf(s.to) == node {
+			return int64(s.offset)
+		}
+	}
+	return 0
+}
+
 // sendSnapshot sends a MsgSnap, in place of any transfer to the same member. It goes as one message if it is
 // small or chunks are not enabled.
 func (t *transfers) sendSnapshot(m Message, out *Out) {

@@ -1,0 +1,40 @@
+package controller
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+// metadataProgress tracks whether a broker follows the metadata log. One whose disk is full, or whose link drops large
+// packets, still sends heartbeats, but would not learn of its elections.
+type metadataProgress struct {
+	// applied is the highest metadata offset in the broker's heartbeats.
+	applied int64
+	// committed is the committed offset in the last response to one. The broker is behind while applied is lower.
+	committed int64
+	// snapshotBytes is how much of a snapshot the broker had received at its last heartbeat.
+	snapshotBytes int64
+	// movedAt is when the broker last made progress, or was not behind.
+	movedAt clock.Instant
+}
+
+func (p *metadataProgress) observeApplied(offset int64, now clock.Instant) {
+	if offset > p.applied || offset >= p.committed {
+		p.applied, p.movedAt = max(p.applied, offset), now
+	}
+}
+
+// ObserveSnapshot takes how much of a snapshot a broker has received. It applies nothing until it has all of it, which
+// may take long on a slow link.
+func (s *Sessions) ObserveSnapshot(n metadata.NodeID, receivedBytes int64, now clock.Instant) {
+	if sess := s.byNode[n]; sess != nil && receivedBytes != sess.progress.snapshotBytes {
+		sess.progress.snapshotBytes, sess.progress.movedAt = receivedBytes, now
+	}
+}
+
+// StandsStill reports whether a broker is behind, and has made no progress for a whole session timeout. Its heartbeats
+// then no longer extend its session. It stays fenced until it has applied the record that has fenced it.
+func (s *Sessions) StandsStill(n metadata.NodeID, now clock.Instant) bool {
+	sess := s.byNode[n]
+	return sess != nil && now.Sub(sess.progress.movedAt) >= s.cfg.Timeout && sess.progress.applied < sess.progress.committed
+}
