@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -48,6 +49,7 @@ type env struct {
 	unmodelled     bool
 	hasObjectStore bool
 	observers      []cluster.Observer
+	level          metadata.FeatureLevel // at which the cluster stays, or 0 for the newest
 }
 
 // boot starts the cluster. The voters are its first nodes.
@@ -61,7 +63,8 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	if e.hasObjectStore {
 		e.AddObjectStore()
 	}
-	e.Observers = append(e.Observers, fetcherSettings{})
+	e.level = cmp.Or(e.level, metadata.NewestLevel)
+	e.Observers = append(e.Observers, fetcherSettings{}, bootstrapLevel{level: e.level})
 	e.Observers = append(e.Observers, e.observers...)
 	if !e.unmodelled {
 		decision.Attach(e.Cluster)
@@ -70,9 +73,19 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.conns = e.connect()
 	e.Boot()
 	e.await("the cluster forms", func() bool {
-		return e.image().FeatureLevel() == metadata.NewestLevel && len(e.Controller().Voters()) == int(e.config.Voters)
+		return e.image().FeatureLevel() == e.level && len(e.Controller().Voters()) == int(e.config.Voters)
 	})
 	e.settle()
+}
+
+// bootstrapLevel makes a new cluster start at a feature level.
+type bootstrapLevel struct {
+	cluster.NopObserver
+	level metadata.FeatureLevel
+}
+
+func (o bootstrapLevel) Starting(_ *cluster.Machine, cfg *broker.Config) {
+	cfg.BootstrapLevel = o.level
 }
 
 // fetcherSettings applies the settings of replica fetches, as a real host does.

@@ -115,8 +115,8 @@ func TestSoleReplicaDoesNotWaitTwiceForAVoter(t *testing.T) {
 	})
 }
 
-func TestOnlyTheLateReplicaKeepsItsTail(t *testing.T) {
-	mustPlay(t, func(e *env) {
+func TestLateReplicaKeepsItsTailOnlyWithoutASavedWatermark(t *testing.T) {
+	returnLate := func(e *env) {
 		e.config.MinISR = 2
 		e.boot(4, 1)
 		e.create(topic, 1, 2, 3, 4)
@@ -137,6 +137,15 @@ func TestOnlyTheLateReplicaKeepsItsTail(t *testing.T) {
 		e.RunFor(recoveryWait)
 		e.settle()
 		e.start(3)
+	}
+	mustPlay(t, func(e *env) {
+		returnLate(e)
+		e.await("the late replica rejoins", func() bool { return e.inSync(3) })
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
+	})
+	mustPlay(t, func(e *env) {
+		e.level = metadata.LevelWatermark - 1
+		returnLate(e)
 		e.never(5*time.Second, "the late replica rejoins", func() bool { return e.inSync(3) })
 		e.requireEqual("the late replica's log end", e.replica(3).LogEnd, 3)
 		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
@@ -255,12 +264,43 @@ func TestOnlyPowerCutsExcuseLostUnsyncedRecords(t *testing.T) {
 			e.require(e.replica(e.partition().Leader).LogEnd < written, "the followers have lost nothing")
 			e.require(e.partition().MayHaveLost(0), "the last leader may discard its records")
 			e.start(2)
-			e.await("the last leader sets its records aside and rejoins", func() bool { return e.inSync(2) })
+			e.await("the last leader reports the lost records", func() bool { return e.reportsDiverged(2) })
 		}
 	}
 	mustPlay(t, electWithoutLeader(followers, nil))
 	requireViolation(t, "unsynced records survive while a replica has them", electWithoutLeader(nil, followers))
 	requireViolation(t, "ISR and ELR have all committed records", electWithoutLeader(followers[1:], nil))
+}
+
+// Node 2 is cut from the controller for longer than the recovery wait, while the other replicas crash.
+func TestFormerMemberLeadsBesideAnAbsentReplica(t *testing.T) {
+	const written = 30
+	elect := func(absence time.Duration) func(*env) {
+		return func(e *env) {
+			e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 5000
+			e.boot(4, 1, metadata.Config{Name: "pawl.flush", Value: "os"})
+			e.Check.AllowUnsyncedAppends(firstPartition)
+			e.create(topic, 1, 2, 3, 4)
+			for range written {
+				e.produce(acksAll, message{})
+			}
+			unblock := e.block(2, 1, 3, 4)
+			e.powerOff(3, 4)
+			e.await("the partition has no leader", e.isLeaderless)
+			e.start(3, 4)
+			e.RunFor(absence)
+			unblock()
+			e.await("a replica leads", func() bool { return !e.isLeaderless() })
+			if e.partition().Leader != 2 {
+				e.require(e.replica(e.partition().Leader).LogEnd < written, "the former members have lost nothing")
+				e.await("the absent replica reports the lost records", func() bool { return e.reportsDiverged(2) })
+			}
+			e.require(e.partition().Leader == 2 == (absence < 5*time.Second), "node %d leads", e.partition().Leader)
+			e.requireEqual("the absent replica's log end", e.replica(2).LogEnd, written)
+		}
+	}
+	mustPlay(t, elect(3*time.Second))
+	mustPlay(t, elect(8*time.Second))
 }
 
 func TestBrokersThatFailTogetherStayEligible(t *testing.T) {
@@ -354,6 +394,7 @@ func TestReplicaThatIsAddedAgainKeepsItsTail(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.restartOneOfTwo()
 		e.RunFor(recoveryWait)
+		unblock := e.block(3, 2) // it would set its tail aside
 		e.start(3)
 		reassign := func(replicas ...node) {
 			req := reassignment(replicas...)
@@ -362,9 +403,11 @@ func TestReplicaThatIsAddedAgainKeepsItsTail(t *testing.T) {
 		}
 		e.RunFor(2 * time.Second)
 		reassign(2)
-		e.await("the diverged replica is removed", func() bool { return e.replica(3).Removed })
+		e.await("the late replica is removed", func() bool { return e.replica(3).Removed })
 		e.configure(topic, "min.insync.replicas", "1")
 		reassign(2, 3)
+		e.RunFor(time.Second)
+		unblock()
 		e.never(5*time.Second, "the added replica rejoins", func() bool { return e.inSync(3) })
 		e.requireEqual("the added replica's log end", e.replica(3).LogEnd, 2)
 	})

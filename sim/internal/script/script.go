@@ -59,6 +59,7 @@ var scripts = []script{
 	{"a cordoned directory gets no replica", cordonDirectory},
 	{"topic policies reject exactly the violations", tightenPolicies},
 	{"recovery waits as long as configured", restartBesideDeadVoter},
+	{"a late replica keeps exactly its committed records", returnLateAfterPowerCut},
 }
 
 // ended is the panic that leaves a script after a violation.

@@ -15,6 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 const (
@@ -216,7 +217,8 @@ func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
 	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic
 	usesQuorum := s.Check.Host.TopicConfig(m.Index, p.Topic).QuorumCommit &&
 		len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
-	return usesQuorum && image.FeatureLevel() >= metadata.LevelClusterDefaults &&
+	knowsHighWatermark := s.Check.KnowsHighWatermark(m.Index, storage.LogID{Topic: p.Topic, Partition: p.Index})
+	return (knowsHighWatermark || usesQuorum && image.FeatureLevel() >= metadata.LevelClusterDefaults) &&
 		!mayLoseCommitted && !m.Corrupted && !slices.Contains(p.Adding, m.NodeID())
 }
 

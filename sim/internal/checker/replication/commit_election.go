@@ -22,7 +22,7 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 	if topic, ok := c.meta.Newest().TopicByID(p.Topic); ok {
 		name.Topic = topic.OriginalName()
 	}
-	if !isUncleanElection(old, p) && !c.losesUnsynced(old, p) {
+	if !isUncleanElection(old, p) && !c.losesUnsynced(name, old, p) {
 		losesRecords := c.permitsLoss(name, old, p)
 		if losesRecords {
 			c.uncleanAllowed[name] = true // the partition now has two histories
@@ -36,7 +36,7 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 	lostTail := func(member metadata.NodeID) bool { return c.nodes[member-1].replica(id).loss.tailLost }
 	c.addEra(id, &era{
 		firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p),
-		quorumLostTail: old.Quorum.MaxBehind > 0 && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR), lostTail),
+		quorumLostTail: comparesLogs(old, p) && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR, old.LastKnownELR), lostTail),
 	})
 	*c.stats.unclean++
 	if !c.uncleanAllowed[name] && !c.unsyncedAllowed[name] {
@@ -74,8 +74,8 @@ func (c *commitChecker) leaderIsAlteredOnlyCopy(name history.Partition, p *metad
 }
 
 // cleanCandidates returns the ISR and ELR members that could have been elected instead of next.Leader. It
-// excludes those that restarted after a crash or were unregistered, since they may have lost records, and under
-// quorum commit those that trail or were absent for pawl.recovery.wait.ms. It returns nil if it cannot tell:
+// excludes those that restarted after a crash or were unregistered, since they may have lost records, and in a
+// comparison of logs those that trail or were absent for pawl.recovery.wait.ms. It returns nil if it cannot tell:
 // old is not the state directly before next.
 func (c *commitChecker) cleanCandidates(old, next *metadata.Partition) (nodes []metadata.NodeID) {
 	if next.Epoch != old.Epoch+1 {
@@ -85,7 +85,7 @@ func (c *commitChecker) cleanCandidates(old, next *metadata.Partition) (nodes []
 	committed := c.partitionModel(log).newestEra()
 	for _, id := range slices.Concat(old.ISR, old.ELR) {
 		b, ok := c.meta.Newest().Broker(id)
-		if ok && old.Quorum.MaxBehind > 0 {
+		if ok && comparesLogs(old, next) {
 			ok = b.Active() && c.nodes[id-1].replica(log).hasCommitted(committed, committed.highWatermark)
 		}
 		if ok && id != next.Leader && !c.nodes[id-1].uncleanStart {
@@ -93,6 +93,11 @@ func (c *commitChecker) cleanCandidates(old, next *metadata.Partition) (nodes []
 		}
 	}
 	return nodes
+}
+
+// comparesLogs reports whether an election chooses among the running replicas by their logs.
+func comparesLogs(old, next *metadata.Partition) bool {
+	return old.Quorum.MaxBehind > 0 || next.UnverifiedEpoch > old.UnverifiedEpoch
 }
 
 // addEra appends an era that has not begun. The era inherits the committed records that are in the object store,

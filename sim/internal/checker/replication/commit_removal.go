@@ -56,6 +56,7 @@ func (c *commitChecker) applyTruncation(replica *replicaState, end record.Offset
 	replica.enterEra(c.partitionModel(replica.id), epoch, end, mayTruncateAgain)
 	c.checkDroppedTail(replica, end, epoch)
 	replica.log.truncate(end)
+	replica.watermark.durable = min(replica.watermark.durable, end)
 	if replica.last.hashedAt > end {
 		replica.last.hashedAt = -1
 	}
@@ -113,7 +114,7 @@ func (c *commitChecker) applyReset(replica *replicaState, j job.Reset, epoch rec
 	replica.commit.era = model.eraOf(epoch)
 	replica.log.continueCommitted(model.eras[replica.commit.era].committed)
 	replica.last.highWatermark, replica.commit.maxHighWatermark, replica.last.logStart = 0, 0, 0
-	replica.last.hashedAt = -1
+	replica.last.hashedAt, replica.watermark.durable = -1, 0
 	c.checkElectable(j.Log, replica.name())
 }
 

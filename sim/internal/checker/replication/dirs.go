@@ -117,6 +117,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		replica.dir = dir
 		replica.process.imported = nil
 		replica.move.releasesJobs = true
+		replica.watermark = watermarkState{} // the source may have saved a later one than the copy has
 		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
 		if replica.process.outstandingJobs > 0 || !replica.loss.modelInvalid && offsetsDiffer {
 			c.Violate(checkNameMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",

@@ -31,10 +31,11 @@ func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Par
 }
 
 // losesUnsynced reports whether the recovery wait has expired beside replicas that may have lost unsynced records, and the
-// leader lacks a committed record that no running replica has. While the last leader is absent, the controller does not mark
-// such an election as unclean, so that the last leader keeps its records.
-func (c *commitChecker) losesUnsynced(old, p *metadata.Partition) bool {
-	if !old.Quorum.LostUnsynced || p.UnverifiedEpoch <= old.UnverifiedEpoch || p.Leader == metadata.NoNode {
+// leader lacks a committed record that no running replica has. The controller does not mark such an election as
+// unclean, so that an absent replica keeps its records.
+func (c *commitChecker) losesUnsynced(name history.Partition, old, p *metadata.Partition) bool {
+	electsCrashedMember := c.unsyncedAllowed[name] && len(old.LastKnownELR) > 0 && !slices.Contains(old.ELR, p.Leader)
+	if !old.Quorum.LostUnsynced && !electsCrashedMember || p.UnverifiedEpoch <= old.UnverifiedEpoch || p.Leader == metadata.NoNode {
 		return false
 	}
 	isLost, holders := c.firstLoss(p)

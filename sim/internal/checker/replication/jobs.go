@@ -32,6 +32,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 	if d, ok := j.(job.Delete); ok {
 		delete(node.recoveredLogs, logInDir{dir, d.Log})
 	}
+	c.checkSubmittedWatermarks(node, j)
 	if modelled := c.trackSubmission(node, dir, j); !modelled {
 		return
 	}
@@ -76,7 +77,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 		replica := node.replica(j.Log)
 		c.recovery.useSalvagedLog(replica)
 		replica.pending.deleting = true
-		replica.process.isLeader = false
+		replica.process.isLeader, replica.process.lastWatermark = false, nil
 		replica.process.foundCorruption = ""
 		replica.last.highWatermark, replica.last.logStart, replica.last.epoch = 0, 0, 0 // another replica of the same log may follow
 	}
@@ -158,6 +159,7 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 		node.lastStatuses = node.lastStatuses[:0] // the failure may change its status, so check everything again
 	}
 	c.applyResult(node, result)
+	c.noteSavedWatermarks(node, result)
 }
 
 func isCorruption(err error) bool { return errors.As(err, new(*storage.DamageError)) }

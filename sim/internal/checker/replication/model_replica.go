@@ -25,6 +25,8 @@ type replicaState struct {
 	commit  commitState
 	loss    lossState
 	move    moveHistory
+
+	watermark watermarkState
 }
 
 // lastStatus is the part of a replica's last checked status with which the next one is compared.
@@ -43,14 +45,15 @@ type processState struct {
 	isLeader        bool
 	settled         bool // it leads, and its high watermark covers the earlier epochs
 	wasTruncated    bool
-	corrupt         bool          // the node reports the log as corrupt
-	foundCorruption string        // corruption that a job has reported, until a repair begins
-	outstandingJobs int           // jobs that have no final result yet
-	imported        *importedLog  // the finished copy in another directory during a move, or nil
-	heldAppends     []appendTime  // accepted during a move, and not submitted yet
-	rolledAt        record.Offset // the log end after the last Roll job
-	finalGapEnd     record.Offset // the limit of the last Read job that found only an empty batch
-	groupsCheckedAt record.Offset // for __consumer_offsets, the log end when CheckGroups last checked it
+	corrupt         bool           // the node reports the log as corrupt
+	foundCorruption string         // corruption that a job has reported, until a repair begins
+	outstandingJobs int            // jobs that have no final result yet
+	imported        *importedLog   // the finished copy in another directory during a move, or nil
+	heldAppends     []appendTime   // accepted during a move, and not submitted yet
+	rolledAt        record.Offset  // the log end after the last Roll job
+	finalGapEnd     record.Offset  // the limit of the last Read job that found only an empty batch
+	groupsCheckedAt record.Offset  // for __consumer_offsets, the log end when CheckGroups last checked it
+	lastWatermark   *record.Offset // the last one that it has submitted for saving, or nil
 }
 
 // pendingJobs are the submitted jobs that may already have removed bytes of a log. Their results resolve them, or else
@@ -144,6 +147,7 @@ func (l *replicaState) enterEra(model *partitionModel, epoch record.LeaderEpoch,
 
 func (l *replicaState) lowerHighWatermark(end record.Offset) {
 	l.last.highWatermark, l.commit.maxHighWatermark = min(l.last.highWatermark, end), min(l.commit.maxHighWatermark, end)
+	l.watermark.durable = min(l.watermark.durable, end)
 }
 
 // finishTruncation returns the epoch of the oldest pending truncation, and removes it unless
@@ -159,7 +163,7 @@ func (l *replicaState) finishTruncation(inDoubt bool) record.LeaderEpoch {
 // applyDeletion clears the model of a deleted log. Appends in flight belong to its successor.
 func (l *replicaState) applyDeletion() {
 	l.log = logModel{inFlight: l.log.inFlight, compacted: l.log.compacted && len(l.log.inFlight) > 0}
-	l.commit.maxHighWatermark = 0
+	l.commit.maxHighWatermark, l.watermark = 0, watermarkState{}
 	l.last.hashedAt = -1
 	l.pending.deleting, l.pending.deletionFailed = false, false
 }

@@ -96,7 +96,7 @@ func (c *recoveryChecker) checkRecoveredLog(replica *replicaState, log *storage.
 		if !log.Unread { // Unread means an I/O error, after which the next process may find the whole log
 			replica.log.truncate(end)
 		}
-		replica.pending.truncations = nil
+		replica.pending.truncations, replica.watermark = nil, watermarkState{}
 		return
 	}
 	if replica.loss.modelInvalid { // the files were altered
@@ -123,6 +123,7 @@ func (c *recoveryChecker) checkRecoveredLog(replica *replicaState, log *storage.
 	c.cleanup.auditFiles(replica, log.View)
 	c.files.checkSegments(replica, log.View)
 
+	c.checkRecoveredWatermark(replica, log)
 	c.checkReplayedProducers(replica, log)
 }
 

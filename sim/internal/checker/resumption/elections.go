@@ -37,7 +37,11 @@ func (c *checker) checkUnverifiedElection(p *metadata.Partition) {
 	c.sampleNodes()
 	wait := c.duration("pawl.recovery.wait.ms")
 	deadline := clock.Never
-	for _, node := range p.Restarted {
+	candidates := p.Restarted
+	if count(p.ELR, func(n metadata.NodeID) bool { b, ok := c.image.Broker(n); return ok && b.Active() }) == 0 {
+		candidates = p.LastKnownELR // they have left the ELR by crashing with pawl.flush=os
+	}
+	for _, node := range candidates {
 		if b, ok := c.image.Broker(node); ok && !b.Fenced && wait >= 0 {
 			deadline = min(deadline, c.nodes[node-1].registeredStart.Add(wait*9/10)) // on the fastest clock
 		}
@@ -47,7 +51,7 @@ func (c *checker) checkUnverifiedElection(p *metadata.Partition) {
 		return c.isUp(node) && c.nodes[node-1].steadySince.Add(c.joinTime()) < deadline
 	}
 	punctual := count(p.ELR, isPunctual)
-	needed := min(int(p.Quorum.MaxBehind)+2, len(p.ELR))
+	needed := max(1, min(int(p.Quorum.MaxBehind)+2, len(p.ELR)))
 	if p.Quorum.LostUnsynced {
 		needed = len(p.ELR)
 	}
