@@ -27,11 +27,10 @@ func (s *Sessions) PostponeRegistration(image metadata.Image, req kmsg.Request) 
 		return false
 	}
 	old, ok := image.Broker(s.cfg.Node)
-	// The order of fencing matters only for a partition with several ISR members.
 	previousProcessUnfenced := ok && !old.Fenced && old.Incarnation != r.IncarnationID
 	otherBrokerSilent := s.lastSilentFenceAt() != 0
 	s.coldStart = previousProcessUnfenced && otherBrokerSilent &&
-		image.FeatureLevel() >= metadata.LevelRecovery && hasMultiReplicaISR(image, s.cfg.Node)
+		image.FeatureLevel() >= metadata.LevelRecovery && hasMultiReplicaISR(image)
 	return s.coldStart
 }
 
@@ -46,11 +45,14 @@ func (s *Sessions) lastSilentFenceAt() (at clock.Instant) {
 	return at
 }
 
-// hasMultiReplicaISR reports whether one of the node's partitions has more than one replica in its ISR.
-func hasMultiReplicaISR(image metadata.Image, node metadata.NodeID) bool {
-	for p := range image.PartitionsOf(node) {
-		if len(p.ISR) > 1 {
-			return true
+// hasMultiReplicaISR reports whether any partition has several replicas in its ISR. Otherwise the order of fencing does
+// not matter.
+func hasMultiReplicaISR(image metadata.Image) bool {
+	for topic := range image.AllTopics() {
+		for p := range image.Partitions(topic.ID) {
+			if len(p.ISR) > 1 {
+				return true
+			}
 		}
 	}
 	return false
