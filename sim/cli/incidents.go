@@ -42,10 +42,12 @@ func incidentsCommand() *cobra.Command {
 			"incident, report how long producers, consumers and transactions stopped, and what was lost.\n" +
 			"A NAME selects one incident, or all that have its parts, as kill/controller does.\n" +
 			"With --sequences, generate several faults from each seed, and require that the clients resume.\n" +
+			"The NAME power-cut runs a matrix of power cuts, and requires the documented outcome of each.\n" +
 			"The exit status is 1 if an incident breaks a check, does not finish, or is worse than --accepted.",
 		Example: "  pawlsim incidents --scenario cluster.yaml --out incidents.html\n" +
 			"  pawlsim incidents three-isr/kill\n" +
 			"  pawlsim incidents --sequences 1-100\n" +
+			"  pawlsim incidents power-cut/sample\n" +
 			"  pawlsim incidents three-isr/kill/all/2s/one-lost --print",
 		RunE: c.run,
 	}
@@ -102,6 +104,12 @@ func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []
 	}
 	if changed("sequences") || len(names) > 0 && strings.HasPrefix(names[0], incident.SequencePrefix) {
 		return c.selectSequences(changed, names)
+	}
+	if len(names) > 0 && strings.HasPrefix(names[0], incident.PowerCuts) {
+		if slices.ContainsFunc([]string{"scenario", "pairs", "accepted", "out"}, changed) {
+			return nil, errors.New("--scenario, --pairs, --accepted and --out do not apply to power cuts")
+		}
+		return incident.SelectPowerCuts(names)
 	}
 	if c.scenario == "" {
 		return incident.Select(incident.Builtin(), c.pairs || !changed("pairs"), names)

@@ -82,7 +82,36 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 		}
 		stalls.Rows = append(stalls.Rows, []string{s.Subject, reason})
 	}
-	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications, stalls}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	situations := film.Table{Title: "Situations", Heading: []string{"partition", "situation", "outcome"}}
+	for _, j := range o.Judgements {
+		if outcome := describeJudgement(j); outcome != "" {
+			situations.Rows = append(situations.Rows, []string{j.Name(), j.Describe(), outcome})
+		}
+	}
+	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications, stalls, situations}, func(t film.Table) bool { return len(t.Rows) == 0 })
+}
+
+// describeJudgement returns "" for a partition that has resumed unaided with all its committed records.
+func describeJudgement(j measure.Judgement) string {
+	var parts []string
+	if j.Stopped && len(j.Awaits) > 0 {
+		parts = append(parts, "waits for node "+strings.Trim(fmt.Sprint(j.Awaits), "[]"))
+	} else if j.Stopped {
+		parts = append(parts, "stays stopped")
+	}
+	if j.Lost {
+		parts = append(parts, "loses committed records")
+	}
+	if j.Reported {
+		parts = append(parts, "health reports replica-diverged")
+	}
+	if j.Repaired {
+		parts = append(parts, "the operator elects a replica")
+	}
+	if j.Violation() != "" {
+		parts = append(parts, "the situation forbids that")
+	}
+	return strings.Join(parts, "; ")
 }
 
 func worstFirst(partitions []measure.PartitionOutcome) []measure.PartitionOutcome {

@@ -12,6 +12,8 @@ type OperatorStep struct {
 	At          time.Duration `json:"at_ns"` // since the start of the load
 	Node        int           `json:"node"`  // by the ids of the file
 	Description string        `json:"description"`
+	// Partition is empty if the repair concerns a whole node.
+	Partition string `json:"partition,omitempty"`
 	// Justification names the exemption that permits the repair.
 	Justification string `json:"justification,omitempty"`
 }
@@ -26,6 +28,9 @@ func (m *Machine) JustifyRepair(description string, scope exempt.Scope, justific
 	} else {
 		c.Check.Violate("intact disks need no operator", "%s needs an operator to %s, and none of %v justifies that",
 			m.Name, description, justifications)
+	}
+	if scope.Partition.Topic != "" {
+		step.Partition = scope.Partition.String()
 	}
 	if c.Scenario != nil {
 		step.Node = c.Scenario.Nodes[m.Index].ID

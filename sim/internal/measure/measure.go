@@ -48,7 +48,10 @@ type run struct {
 	recovery     recovery
 	events       *eventRunner
 	obstacles    *obstacleHistory
-	stalls       []Stall
+	histories    []*commitHistory
+	// These describe the end of the load.
+	hadMajority bool
+	stalls      []Stall
 }
 
 // Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
@@ -74,6 +77,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	r.group.startRestarts(duration)
 	if c.Scenario != nil {
 		r.events, r.obstacles = startEvents(c, r.admin.Conns), watchObstacles(r.producer)
+		r.watchCommits()
 		for _, at := range c.Scenario.EventTimes() {
 			r.producer.burstBefore(at, r.load.Burst)
 		}
@@ -88,11 +92,14 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	r.haltApplications()
 	cost := r.costSince(costBefore)
 	if c.Scenario != nil {
+		r.askHealth()
+		r.hadMajority = r.hasMajority()
 		r.stalls = r.findStalls()
 	}
 	faults.Stop()
 	if c.Scenario != nil {
 		r.events.finish()
+		r.awaitReports()
 	}
 	faults.StartRepairs()
 

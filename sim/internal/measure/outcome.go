@@ -31,6 +31,8 @@ type Outcome struct {
 	ControllerElections int                  `json:"controller_elections"`
 	Applications        []ApplicationOutcome `json:"applications,omitempty"`
 	Stalls              []Stall              `json:"stalls,omitempty"`
+	// Judgements omits the ordinary partitions that have resumed unaided with all their records.
+	Judgements []Judgement `json:"judgements,omitempty"`
 }
 
 // PartitionOutcome describes one partition. Its counts are defined as in Measurements.
@@ -155,7 +157,7 @@ func (h *obstacleHistory) phases(partition int, o Outage) (phases []Phase) {
 
 // outcome summarizes a scenario's run. copies says how often the topics hold each offered record.
 func (r *run) outcome(copies []int) *Outcome {
-	out := &Outcome{Threshold: r.threshold(), Events: r.events.outcomes, Stalls: r.stalls}
+	out := &Outcome{Threshold: r.threshold(), Events: r.events.outcomes, Stalls: r.stalls, Judgements: r.judgements()}
 	out.OperatorSteps = r.OperatorSteps
 	if c := r.recovery.controllers; len(c) > 0 {
 		out.Controller, out.ControllerElections = r.Scenario.Nodes[c[0]].ID, len(c)-1

@@ -34,6 +34,7 @@ func (w *recovery) sample(r *run) (settled bool) {
 		return false
 	}
 	w.sampleAt = now.Add(sampleInterval)
+	r.sampleCommits()
 	if r.producer.longestWait() > r.threshold() || slices.ContainsFunc(r.applications, (*application).stopped) {
 		w.stoppedAt = now
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
@@ -45,9 +44,10 @@ type StallReason string
 
 const (
 	noMajority    StallReason = "no majority of the voters is healthy"
-	fewReplicas   StallReason = "too few of its replicas, or of the eligible ones, are healthy"
-	lostRecords   StallReason = "a lost disk had its last eligible replica, or records that no running replica has"
-	lateReplica   StallReason = "a replica returned after pawl.recovery.wait.ms with other records"
+	fewReplicas   StallReason = "fewer than min.insync.replicas of its replicas are healthy"
+	newestAbsent  StallReason = "committed records may be only on replicas that are not healthy"
+	lostRecords   StallReason = "committed records may have been only on a lost disk"
+	diverged      StallReason = "a replica keeps committed records that the leader has lost"
 	keepsRecords  StallReason = "a handover would discard records that were acknowledged with acks=1, or that an unclean election loses"
 	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
 	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
@@ -110,19 +110,11 @@ func (r *run) hasMajority() bool {
 }
 
 func (r *run) stallReason(name history.Partition) StallReason {
-	image := r.Check.Newest()
-	p, _ := cluster.FindPartition(image, name)
-	canRejoin := func(node metadata.NodeID) bool { return r.isHealthy(node) && !resumption.IsLate(r.Cluster, node, p) }
-	switch {
-	case !r.hasMajority():
-		return noMajority
-	case !resumption.HasEnoughReplicas(image, p, r.isHealthy):
-		return fewReplicas
-	case needsRecovery(r.Cluster, name):
-		return lostRecords
-	case !resumption.HasEnoughReplicas(image, p, canRejoin):
-		return lateReplica
-	case r.sinceLastChange() < ResumeWithin:
+	if reason := r.judge(r.history(name)).stallReason(); reason != "" {
+		return reason
+	}
+	p, _ := cluster.FindPartition(r.Check.Newest(), name)
+	if r.sinceLastChange() < ResumeWithin {
 		return cmp.Or(r.knownLimit(p), endedEarly)
 	}
 	return r.knownLimit(p)

@@ -21,8 +21,9 @@ type Incident struct {
 	victims victims
 	length  time.Duration
 	variant variant
-	// generated marks a Sequence, whose layout has its name and events. It makes none of the choices.
+	// generated marks a sequence or a power cut, whose layout has its name and events. It makes none of the choices.
 	generated bool
+	cut       *powerCut
 }
 
 type variant string
@@ -142,6 +143,9 @@ func (in Incident) Scenario() string {
 	var end time.Duration
 	for _, e := range s.Events {
 		end = max(end, e.At+e.For)
+	}
+	if in.cut != nil {
+		return fmt.Sprintf("# %s\n%sload: {duration: %v, settle: 6s, rate: 1, burst: 6, backoff: 1s}\n%s", in.Name(), s.FormatLayout(), end+in.patience(), s.FormatEvents())
 	}
 	settle, clients := "6s", "rate: 1, applications: true"
 	if in.length >= turnInterval {

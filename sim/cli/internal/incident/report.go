@@ -122,7 +122,11 @@ func (rep *Report) count(matches func(Result) bool) (n int) {
 // summary returns the sentences that follow the alerts.
 func (rep *Report) summary() []string {
 	unknown, failed := rep.count(func(r Result) bool { return r.Verdict == Unknown }), rep.count(Result.Failed)
-	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed, failed-unknown, unknown)}
+	unchecked := rep.count(func(r Result) bool { return !r.Failed() && r.Outcome == nil })
+	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed-unchecked, failed-unknown, unknown)}
+	if unchecked > 0 {
+		lines = append(lines, fmt.Sprintf("A further %d ended early, and were not checked.", unchecked))
+	}
 	if n := rep.count(func(r Result) bool { return r.incident.examinesTopics() }); n > 0 && failed == 0 && len(rep.Findings) == 0 {
 		lines = append(lines, fmt.Sprintf("No topic in the file stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
 	}
@@ -213,14 +217,14 @@ func (rep *Report) figures() film.Table {
 // Text returns the report for a terminal.
 func (rep *Report) Text() string {
 	if rep.Incidents[0].incident.generated {
-		return rep.sequencesText()
+		return rep.generatedText()
 	}
 	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{model, pages.FormatTables([]film.Table{rep.figures()}), legend})
 	return strings.TrimSpace(strings.Join(parts, "\n")) + "\n"
 }
 
-// sequencesText counts what the verdicts leave out, instead of listing the figures.
-func (rep *Report) sequencesText() string {
+// generatedText counts what the verdicts leave out, instead of listing the figures.
+func (rep *Report) generatedText() string {
 	names, shrunk := map[string][]string{}, ""
 	for _, r := range rep.Incidents {
 		add := func(note string) { names[note] = slices.Compact(append(names[note], r.Name)) }
@@ -232,7 +236,7 @@ func (rep *Report) sequencesText() string {
 		}
 		shrunk += r.Shrunk
 	}
-	notes := film.Table{Title: "Exceptions", Heading: []string{"sequences", "example", "exception"}}
+	notes := film.Table{Title: "Exceptions", Heading: []string{"runs", "example", "exception"}}
 	for _, note := range slices.Sorted(maps.Keys(names)) {
 		notes.Rows = append(notes.Rows, []string{fmt.Sprint(len(names[note])), names[note][0], note})
 	}
@@ -241,6 +245,9 @@ func (rep *Report) sequencesText() string {
 		tables = append(tables, notes)
 	}
 	parts := []string{pages.FormatTables(tables)}
+	if rep.Incidents[0].incident.cut != nil {
+		parts = append(parts, pages.FormatTables(rep.outcomesByMode()), cellLegend+"\n")
+	}
 	if shrunk != "" {
 		parts = append(parts, "The first failure shrinks to this scenario:\n", shrunk)
 	}

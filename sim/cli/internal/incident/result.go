@@ -123,7 +123,7 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		r.examine()
 	}
 	if in.generated {
-		r.checkStalls()
+		r.checkRecovery()
 	}
 	return r
 }

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
-	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/internal/measure"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -171,7 +169,7 @@ func (g *generator) returnLate() {
 	}
 }
 
-// CanShrink reports whether the result is that of a sequence that has failed a check.
+// CanShrink reports whether the result is that of a sequence or power cut that has failed a check.
 func (r Result) CanShrink() bool { return r.incident.generated && r.Check != "" }
 
 // Shrink removes events and topics from a failed sequence for as long as it fails the same check, and sets Shrunk.
@@ -181,7 +179,8 @@ func (r *Result) Shrink(run func(Incident) Result) {
 		l, s := *smallest.layout, *smallest.layout.scenario
 		l.scenario, s.Events, s.Topics = &s, slices.Clone(s.Events), slices.Clone(s.Topics)
 		change(&s)
-		if in := (Incident{layout: &l, generated: true}); run(in).Check == r.Check {
+		in := Incident{layout: &l, generated: true, cut: smallest.cut}
+		if run(in).Check == r.Check {
 			smallest = in
 		}
 	}
@@ -192,15 +191,4 @@ func (r *Result) Shrink(run func(Incident) Result) {
 		try(func(s *scenariofile.Scenario) { s.Topics = slices.Delete(s.Topics, i, i+1) })
 	}
 	r.Shrunk = smallest.Scenario()
-}
-
-// checkStalls fails a sequence in which a client should have resumed, or monitoring hides a stopped partition.
-func (r *Result) checkStalls() {
-	for _, s := range slices.Backward(r.Outcome.Stalls) {
-		if s.Reason == "" {
-			r.Fail(sim.Stuck, "clients resume", fmt.Sprintf("%s is stopped %v after the last event", s.Subject, measure.ResumeWithin))
-		} else if s.HiddenFrom != "" {
-			r.Fail(sim.Violation, "stopped partitions are reported", fmt.Sprintf("%s is hidden from %s", s.Subject, s.HiddenFrom))
-		}
-	}
 }
