@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -92,12 +93,20 @@ func (r *run) askHealth() {
 }
 
 // awaitReports gives health the time to report the absent nodes' logs, before the operator acts on them.
+// An unsynced partition that may need an unclean election because of an emptied disk gets none, and so need not recover.
 func (r *run) awaitReports() {
 	const reportTime = 10 * time.Second
-	if r.losesDisk() && !r.Ended() {
-		r.RunUntil(cluster.HealLimit, r.AllServing)
-		r.RunFor(reportTime)
-		r.askHealth()
+	if !r.losesDisk() || r.Ended() {
+		return
+	}
+	r.RunUntil(cluster.HealLimit, r.AllServing)
+	r.RunFor(reportTime)
+	r.askHealth()
+	for _, h := range r.histories {
+		p, _ := cluster.FindPartition(r.Check.Newest(), h.Partition)
+		if p.Leader == metadata.NoNode && h.Unsynced && slices.Contains(r.facts(h).situations(), NewestEmptied) {
+			r.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(h.Partition))
+		}
 	}
 }
 
@@ -144,13 +153,14 @@ func (r *run) facts(h *commitHistory) facts {
 		return h.Unsynced && r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.PowerOff })
 	}
 	f.lostWrites = slices.ContainsFunc(replicas, lostWrites)
+	isRecent := func(e scenariofile.Event) bool { return r.endOf(e) > last.at-quietPeriod } // a replica needs time to rejoin the ISR
 	for _, node := range replicas {
 		switch {
 		case !r.isHealthy(node):
 			f.absent++
-		case r.isDamagedSince(node, last):
-			f.damaged++
-		case slices.Contains(last.holders, node):
+		case r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk):
+			f.emptied++
+		case slices.Contains(last.holders, node) && !r.hadEvent(node, isRecent):
 			f.hasCurrent = true
 		}
 	}

@@ -21,7 +21,7 @@ const (
 	NoMajority    Situation = "no majority"
 	FewReplicas   Situation = "too few replicas"
 	NewestAbsent  Situation = "newest log absent"
-	NewestDamaged Situation = "newest log damaged"
+	NewestEmptied Situation = "newest log emptied"
 	OldCopyLed    Situation = "old copy elected"
 	NoWitness     Situation = "no witness"
 	Unsynced      Situation = "unsynced writes"
@@ -43,7 +43,7 @@ func Rules() map[Situation]Rule {
 		NoMajority:    {MayWait: true},
 		FewReplicas:   {MayWait: true},
 		NewestAbsent:  {MayWait: true},
-		NewestDamaged: {MayLose: true, MayNeedOperator: true},
+		NewestEmptied: {MayLose: true, MayNeedOperator: true},
 		OldCopyLed:    {MayLose: true, MayNeedOperator: true, MustReport: true},
 		NoWitness:     {MayLose: true, MayNeedOperator: true},
 		Unsynced:      {MayLose: true, MayNeedOperator: true},
@@ -54,13 +54,14 @@ func Rules() map[Situation]Rule {
 // witnessAfter is the time after a commit in which a follower learns of it, and saves its high watermark.
 const witnessAfter = 300 * time.Millisecond
 
-// facts is what the scenario and the model say about one partition. A replica is absent if an event without an end affects
-// its node, and damaged if an event has emptied or restored its disk since the partition's last commit.
+// facts is what the scenario and the model say about one partition.
 type facts struct {
 	scenariofile.TopicConfig
-	hasMajority     bool
-	absent, damaged int
-	// hasCurrent says that a replica which is neither absent nor damaged took part in the last commit.
+	hasMajority bool
+	// absent counts the replicas whose node has a fault without an end, and emptied the others whose disk was replaced after
+	// the partition's last commit.
+	absent, emptied int
+	// hasCurrent says that a replica took part in the last commit, and has had no fault since.
 	hasCurrent bool
 	// lostWrites says that the topic has pawl.flush=os, and a replica has lost power.
 	lostWrites bool
@@ -73,9 +74,10 @@ type facts struct {
 
 // situations returns those that apply to a partition.
 func (f facts) situations() (all []Situation) {
-	writeQuorum := max(f.Replication/2+1, f.MinISR)
-	mayHaveTrailed := f.QuorumCommit && f.absent+f.damaged >= writeQuorum
-	lacksNewest := !f.Unclean && f.absent+f.damaged >= f.MinISR && (!f.hasCurrent || mayHaveTrailed)
+	// The missing replicas suffice for a commit, and no other can show that they have made none.
+	missing := f.absent + f.emptied
+	mayTrail := f.QuorumCommit && missing > f.Replication/2
+	lacksNewest := missing >= f.MinISR && (!f.hasCurrent || mayTrail) && !f.Unclean
 	switch {
 	case !f.hasMajority:
 		all = append(all, NoMajority)
@@ -83,6 +85,9 @@ func (f facts) situations() (all []Situation) {
 		all = append(all, FewReplicas)
 	case lacksNewest && f.absent > 0:
 		all = append(all, NewestAbsent)
+	}
+	if f.emptied > 0 && (lacksNewest && f.MinISR == 1 || f.lostWrites) {
+		all = append(all, NewestEmptied)
 	}
 	switch {
 	case f.oldCopyMayLead && f.hasWitness && !f.Unclean:
@@ -93,8 +98,6 @@ func (f facts) situations() (all []Situation) {
 		all = append(all, Unsynced)
 	case f.Unclean:
 		all = append(all, Unclean)
-	case lacksNewest && f.damaged >= f.MinISR:
-		all = append(all, NewestDamaged)
 	}
 	if all == nil {
 		return []Situation{Ordinary}
@@ -167,7 +170,7 @@ func (j Judgement) stallReason() StallReason {
 		return fewReplicas
 	case slices.Contains(j.Situations, NewestAbsent):
 		return newestAbsent
-	case slices.Contains(j.Situations, NewestDamaged):
+	case slices.Contains(j.Situations, NewestEmptied):
 		return lostRecords
 	case j.Reported && j.Rule().MayNeedOperator:
 		return diverged

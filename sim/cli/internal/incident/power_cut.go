@@ -125,46 +125,53 @@ func (f fate) isDamaged() bool { return f.disk != intact }
 // isListed selects the fates of the three replicas that the matrix has. Any other runs by its name.
 func isListed(replicas []fate) bool {
 	early := count(replicas, func(f fate) bool { return f.early })
-	return early < len(replicas) && count(replicas, fate.isDamaged) <= 1 &&
-		slices.ContainsFunc(replicas, func(f fate) bool { return f.returns == prompt }) &&
-		!slices.ContainsFunc(replicas, func(f fate) bool {
-			return f.isDamaged() && (f.returns == late && early > 0 || early > 1) || f.disk == recent && early > 0
-		})
+	isExcessive := func(f fate) bool {
+		switch {
+		case !f.isDamaged():
+			return false
+		case f.returns == late || f.disk == recent:
+			return early > 0
+		}
+		return early > 1 || f.early && f.disk != restored
+	}
+	return early < len(replicas) && count(replicas, fate.isDamaged) <= 1 && count(replicas, isExcessive) == 0 &&
+		count(replicas, func(f fate) bool { return f.returns == prompt }) > 0
 }
 
-// matrix enumerates the power cuts. Each topic has a partition for each preferred leader, so the order of the fates matters
-// only where one replica is a voter and the others are not.
+// matrix enumerates the power cuts. Each topic has a partition for each preferred leader, so the order of the replicas' fates
+// matters only in the layout five, whose first replica is a voter.
 func matrix() (cuts []powerCut) {
+	add := func(shape string, fates ...fate) { cuts = append(cuts, powerCut{shape, fates}) }
 	up, back, all := fate{returns: staysUp}, fate{returns: prompt}, fates()
 	for i, a := range all {
-		for j, b := range all {
-			for _, c := range all[j:] {
-				replicas := []fate{a, b, c}
-				if !isListed(replicas) {
+		for j, b := range all[i:] {
+			for _, c := range all[i+j:] {
+				if !isListed([]fate{a, b, c}) {
 					continue
 				}
-				add := func(shape string, others ...fate) { cuts = append(cuts, powerCut{shape, append(others, replicas...)}) }
-				add("five", back, back)
-				if i > j {
+				add("three", a, b, c)
+				add("dedicated", up, up, up, a, b, c)
+				add("five", back, back, b, a, c)
+				if c.isDamaged() {
 					continue
 				}
-				add("three")
-				add("dedicated", up, up, up)
-				if !slices.ContainsFunc(replicas, fate.isDamaged) {
-					add("dedicated", back, back, back)
-					add("dedicated", fate{returns: late}, back, back)
-					add("five", fate{returns: never}, back)
+				add("five", back, back, a, b, c)
+				add("five", back, back, c, a, b)
+				if !c.early {
+					add("dedicated", back, back, back, a, b, c)
+					add("dedicated", fate{returns: late}, back, back, a, b, c)
+					add("five", fate{returns: never}, back, a, b, c)
 				}
 			}
 		}
 	}
 	slices.SortFunc(cuts, func(a, b powerCut) int { return cmp.Compare(a.name(), b.name()) })
-	return cuts
+	return slices.CompactFunc(cuts, func(a, b powerCut) bool { return a.name() == b.name() })
 }
 
 // inSample selects the part of the matrix that CI runs. It depends only on the name, so new cases displace no others.
 func (c powerCut) inSample() bool {
-	const oneIn = 16
+	const oneIn = 12
 	return crc32.ChecksumIEEE([]byte(c.name()))%oneIn == 0
 }
 
