@@ -11,6 +11,7 @@ CHECKS   ?= 20000
 RUNS     ?= 1
 FRESH_SEEDS ?= 500
 SEQUENCES ?= 1-50
+POWER_CUTS ?= power-cut/sample
 CI_REQUESTS ?= 3000
 
 # Build tags of the tests that `go test ./...` leaves out.
@@ -36,14 +37,14 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring "outages SUITE=sample" test-containers-short \
 		--background staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)" \
-		test-sim test-seeds test-incidents test-sequences test-harm
+		test-sim test-seeds test-incidents test-sequences test-power-cuts test-harm
 
 release-check: export STEPS_VARIABLES = $(filter-out RESUME=%,$(MAKEOVERRIDES))
 release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release (RESUME=1)
 	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-helm test-kubernetes avro-oracle test-azure \
 		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
 		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" test-s3-short compare-clients \
-		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents check-decisions vet-platforms apidiff test-mutants test-lab demo \
+		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents "test-power-cuts POWER_CUTS=power-cut" check-decisions vet-platforms apidiff test-mutants test-lab demo \
 		--last availability compare-cpu
 
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
@@ -99,6 +100,9 @@ test-sequences: bin/pawlsim ## clients must resume after generated sequences of 
 test-fresh-sequences: bin/pawlsim ## the same for seeds that it draws and prints, beside the latest release (FRESH_SEEDS=500)
 	.ci/with-release $(LATEST_RELEASE) '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/bin/pawlsim-$(LATEST_RELEASE) ./cmd/pawlsim'
 	@$(DRAW_SEEDS); set -x; bin/pawlsim incidents --sequences $$seeds --baseline bin/pawlsim-$(LATEST_RELEASE)
+
+test-power-cuts: bin/pawlsim ## each power cut of a fixed sample must have its documented outcome (POWER_CUTS=power-cut runs all)
+	@$(call again,bin/pawlsim incidents $(POWER_CUTS))
 
 tighten-incidents: bin/pawlsim ## write new and improved results to sim/incidents.txt, and to the manual's table
 	bin/pawlsim incidents --accepted sim/incidents.txt --tighten $(INCIDENTS)

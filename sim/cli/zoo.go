@@ -233,7 +233,7 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *
 			maxSeeds = min(maxSeeds, seedBudget(baseline))
 		}
 		result := z.tryToKill(m, builder, maxSeeds)
-		if result.Killed {
+		if result.Killed && !namesPowerCuts(m) {
 			z.retractIfUnrelated(&result, m, builder.unmutated())
 		}
 		// A mutant that no expected checker detected counts with all the seeds that it was allowed.
@@ -361,6 +361,9 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 		return err
 	}
 	defer os.Remove(binary)
+	if namesPowerCuts(m) {
+		return killWithPowerCuts(binary, builder.unmutated(), m, k)
+	}
 
 	z.progress("Searching up to %d seeds for a failure of %s.", maxSeeds, m.ID)
 	start := time.Now()

@@ -31,6 +31,8 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return unheardBroker
 	case isCutOff(p.Leader) && isUnloaded(r.Machine(p.Leader), p):
 		return unloaded
+	case isCutOff(p.Leader) && p.UncleanEpoch > 0 && p.UncleanEpoch == p.LeaderEpoch && len(p.ISR)+len(p.ELR) == 1:
+		return uncleanLeader
 	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
 		return keepsRecords
 	case hasHandedOver && len(p.Restarted) > 0:

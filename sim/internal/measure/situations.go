@@ -114,7 +114,7 @@ type Judgement struct {
 	Awaits []int `json:"awaits,omitempty"`
 	// Stopped says that the partition took no writes when the load ended.
 	Stopped bool `json:"stopped,omitempty"`
-	// Lost says that committed records were lost, or stayed unreadable.
+	// Lost says that committed records were lost.
 	Lost bool `json:"lost,omitempty"`
 	// Reported says that health reported replica-diverged.
 	Reported bool `json:"reported,omitempty"`
@@ -145,16 +145,20 @@ func (j Judgement) Describe() string {
 	return strings.Join(names, ", ")
 }
 
-// NeedsOperator is the Violation of a partition that has kept its records.
-const NeedsOperator = "needs an operator"
+// The results of Violation.
+const (
+	lostCommitted = "has lost committed records"
+	lostSilently  = "has lost committed records that an intact replica had, and health does not report it"
+	NeedsOperator = "needs an operator"
+)
 
 // Violation says how the partition has broken its rule, or returns "". Whether it may stay stopped is in its Stall.
 func (j Judgement) Violation() string {
 	switch rule := j.Rule(); {
 	case j.Lost && !rule.MayLose:
-		return "has lost committed records"
+		return lostCommitted
 	case rule.MustReport && !j.Reported:
-		return "has lost committed records that an intact replica had, and health does not report it"
+		return lostSilently
 	case (j.Reported || j.Repaired) && !rule.MayNeedOperator:
 		return NeedsOperator
 	}

@@ -54,6 +54,7 @@ const (
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
 	staleLeader   StallReason = "its leader sends heartbeats, but has no space for the metadata"
 	staleBroker   StallReason = "a broker that is cut from the controller keeps the client, because it still serves another partition"
+	uncleanLeader StallReason = "an unclean election has chosen a replica with broken links, and no other is eligible for a handover"
 	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start a handover"
 	endedEarly    StallReason = "the load ended before it had to resume"
 )

@@ -17,12 +17,11 @@ const PowerCuts = "power-cut"
 
 // The times of a power cut.
 const (
-	oldCopyAt    = 2 * time.Second
-	earlyCutAt   = 5 * time.Second
-	cutAt        = 10 * time.Second
-	recentCopyAt = cutAt - time.Second
-	promptAt     = cutAt + 5*time.Second
-	lateAt       = promptAt + time.Minute
+	oldCopyAt  = 2 * time.Second
+	earlyCutAt = 5 * time.Second
+	cutAt      = 10 * time.Second
+	promptAt   = cutAt + 5*time.Second
+	lateAt     = promptAt + time.Minute
 )
 
 // fate is what a power cut does to one node.
@@ -59,8 +58,8 @@ func (f fate) String() string {
 	return name
 }
 
-// fates returns the fates of a node that loses power.
-func fates() (all []fate) {
+// allFates returns the fates of a node that loses power.
+func allFates() (all []fate) {
 	for _, disk := range []diskState{intact, restored, recent, emptied, unmounted} {
 		for _, early := range []bool{false, true} {
 			for _, returns := range []comeback{prompt, late, never} {
@@ -93,7 +92,7 @@ func (f fate) events(node int) []scenariofile.Event {
 	case restored:
 		change.From = oldCopyAt
 	case recent:
-		change.From = off.At - (cutAt - recentCopyAt)
+		change.From = off.At - time.Second
 	case emptied:
 		change.Action = scenariofile.EmptyDisk
 	case unmounted:
@@ -142,7 +141,7 @@ func isListed(replicas []fate) bool {
 // matters only in the layout five, whose first replica is a voter.
 func matrix() (cuts []powerCut) {
 	add := func(shape string, fates ...fate) { cuts = append(cuts, powerCut{shape, fates}) }
-	up, back, all := fate{returns: staysUp}, fate{returns: prompt}, fates()
+	up, back, all := fate{returns: staysUp}, fate{returns: prompt}, allFates()
 	for i, a := range all {
 		for j, b := range all[i:] {
 			for _, c := range all[i+j:] {
@@ -169,10 +168,19 @@ func matrix() (cuts []powerCut) {
 	return slices.CompactFunc(cuts, func(a, b powerCut) bool { return a.name() == b.name() })
 }
 
+// alwaysSampled has the power cuts that a release has failed, and the copy that tests how soon a high watermark is saved.
+var alwaysSampled = []string{
+	"power-cut/three/prompt,late,early-prompt",
+	"power-cut/dedicated/up,up,up,prompt,late,late",
+	"power-cut/five/prompt,prompt,late,prompt,early-prompt",
+	"power-cut/dedicated/up,up,up,late,late,prompt-restored",
+	"power-cut/dedicated/up,up,up,late,late,prompt-recent",
+}
+
 // inSample selects the part of the matrix that CI runs. It depends only on the name, so new cases displace no others.
 func (c powerCut) inSample() bool {
 	const oneIn = 12
-	return crc32.ChecksumIEEE([]byte(c.name()))%oneIn == 0
+	return crc32.ChecksumIEEE([]byte(c.name()))%oneIn == 0 || slices.Contains(alwaysSampled, c.name())
 }
 
 // SelectPowerCuts returns the power cuts that have all parts of one of the patterns. A part is a layout, a word of a fate, or
@@ -184,7 +192,7 @@ func SelectPowerCuts(patterns []string) (incidents []Incident, err error) {
 			cuts = parsePowerCut(pattern)
 		}
 		if len(cuts) == 0 {
-			return nil, fmt.Errorf("no power cut matches %q; %s --list has their names", pattern, PowerCuts)
+			return nil, fmt.Errorf("no power cut matches %q; to see their names, pass %s --list", pattern, PowerCuts)
 		}
 		for _, c := range cuts {
 			if !slices.ContainsFunc(incidents, func(in Incident) bool { return in.Name() == c.name() }) {
@@ -212,7 +220,7 @@ func (c powerCut) matches(pattern string) bool {
 // parsePowerCut returns the power cut with a name, or none.
 func parsePowerCut(name string) []powerCut {
 	shape, list, _ := strings.Cut(strings.TrimPrefix(name, PowerCuts+"/"), "/")
-	c, known := powerCut{shape: shape}, append(fates(), fate{returns: staysUp})
+	c, known := powerCut{shape: shape}, append(allFates(), fate{returns: staysUp})
 	for word := range strings.SplitSeq(list, ",") {
 		i := slices.IndexFunc(known, func(f fate) bool { return f.String() == word })
 		if i < 0 {
@@ -220,7 +228,7 @@ func parsePowerCut(name string) []powerCut {
 		}
 		c.fates = append(c.fates, known[i])
 	}
-	if l := c.layout(); l == nil || len(c.fates) != len(l.scenario.Nodes) || count(c.fates, fate.isDamaged) > 1 {
+	if l := c.layout(); l == nil || c.name() != name || len(c.fates) != len(l.scenario.Nodes) || count(c.fates, fate.isDamaged) > 1 {
 		return nil
 	}
 	return []powerCut{c}

@@ -169,8 +169,10 @@ func (g *generator) returnLate() {
 	}
 }
 
-// CanShrink reports whether the result is that of a sequence or power cut that has failed a check.
-func (r Result) CanShrink() bool { return r.incident.generated && r.Check != "" }
+// CanShrink reports whether the result is that of a sequence that has failed a check.
+func (r Result) CanShrink() bool {
+	return r.incident.generated && r.incident.cut == nil && r.Check != ""
+}
 
 // Shrink removes events and topics from a failed sequence for as long as it fails the same check, and sets Shrunk.
 func (r *Result) Shrink(run func(Incident) Result) {
@@ -179,8 +181,7 @@ func (r *Result) Shrink(run func(Incident) Result) {
 		l, s := *smallest.layout, *smallest.layout.scenario
 		l.scenario, s.Events, s.Topics = &s, slices.Clone(s.Events), slices.Clone(s.Topics)
 		change(&s)
-		in := Incident{layout: &l, generated: true, cut: smallest.cut}
-		if run(in).Check == r.Check {
+		if in := (Incident{layout: &l, generated: true}); run(in).Check == r.Check {
 			smallest = in
 		}
 	}
