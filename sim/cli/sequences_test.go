@@ -29,8 +29,8 @@ func TestKnownLimitsGiveTheirReasons(t *testing.T) {
 	longtest.Skip(t)
 	for name, reason := range map[string]string{
 		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
-		"full-leader": "no space for the metadata", "unheard-brokers": "takes it for dead",
-		"stale-broker": "keeps the client", "unloaded-coordinator": "cannot load", "unclean-leader": "no other is eligible",
+		"unheard-brokers": "takes it for dead",
+		"unloaded-coordinator": "cannot load", "unclean-leader": "no other is eligible",
 	} {
 		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
 		stopsProducers := name != "unloaded-coordinator"

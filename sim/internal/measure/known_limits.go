@@ -17,16 +17,8 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 	isUnheard := func(node metadata.NodeID) bool {
 		return isCutOff(r.ControllerID()) && r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
 	}
-	misleadsClients := func(m *cluster.Machine) bool {
-		return (isCutOff(m.NodeID()) || isUnheard(m.NodeID())) && m.Node != nil && servesBeside(m, p)
-	}
-	isWritable := p.Leader != metadata.NoNode && len(p.ISR) >= r.Check.Newest().EffectiveMinISR(p)
 	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
 	switch {
-	case r.isStale(p.Leader) || p.Quorum.HandingOver() && r.isStale(p.Quorum.Leader):
-		return staleLeader
-	case isWritable && slices.ContainsFunc(r.Machines, misleadsClients):
-		return staleBroker
 	case slices.ContainsFunc(p.Replicas, isUnheard):
 		return unheardBroker
 	case isCutOff(p.Leader) && isUnloaded(r.Machine(p.Leader), p):
@@ -41,24 +33,6 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return noEvidence
 	}
 	return ""
-}
-
-// isStale reports whether a full disk has kept the latest metadata from a running node.
-func (r *run) isStale(node metadata.NodeID) bool {
-	isFill := func(a scenariofile.Action) bool { return a == scenariofile.FillDisk }
-	if node == metadata.NoNode || r.Machine(node).Node == nil || !r.hasLasting(node, isFill) {
-		return false
-	}
-	return r.Machine(node).Node.Image().Offset() < r.Check.Newest().Offset()
-}
-
-// servesBeside reports whether a node names a former leader of p, while it serves another partition of that topic alone.
-func servesBeside(m *cluster.Machine, p *metadata.Partition) bool {
-	known, ok := m.Node.Image().Partition(p.Topic, p.Index)
-	leadsAlone := func(other *metadata.Partition) bool {
-		return other.Leader == m.NodeID() && len(other.ISR)+len(other.ELR) == 1
-	}
-	return ok && known.Leader != p.Leader && slices.ContainsFunc(slices.Collect(m.Node.Image().Partitions(p.Topic)), leadsAlone)
 }
 
 // isUnloaded reports whether the leader of an internal partition has inherited uncommitted records.

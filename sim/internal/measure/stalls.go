@@ -52,8 +52,6 @@ const (
 	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
 	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
-	staleLeader   StallReason = "its leader sends heartbeats, but has no space for the metadata"
-	staleBroker   StallReason = "a broker that is cut from the controller keeps the client, because it still serves another partition"
 	uncleanLeader StallReason = "an unclean election has chosen a replica with broken links, and no other is eligible for a handover"
 	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start a handover"
 	endedEarly    StallReason = "the load ended before it had to resume"
@@ -67,8 +65,7 @@ func (r *run) findStalls() (stalls []Stall) {
 		}
 		p := s.partition.Partition
 		stall := Stall{Subject: p.String(), Reason: r.stallReason(p)}
-		servesOthers := stall.Reason == staleBroker
-		if !servesOthers && min(waited, r.sinceLastChange()) >= reportWithin {
+		if min(waited, r.sinceLastChange()) >= reportWithin {
 			stall.HiddenFrom = r.hiddenFrom(p)
 		}
 		stalls = append(stalls, stall)

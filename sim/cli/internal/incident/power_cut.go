@@ -187,9 +187,9 @@ func (c powerCut) inSample() bool {
 // "sample". A whole name selects that power cut, even if the matrix omits it.
 func SelectPowerCuts(patterns []string) (incidents []Incident, err error) {
 	for _, pattern := range patterns {
-		cuts := slices.DeleteFunc(matrix(), func(c powerCut) bool { return !c.matches(pattern) })
-		if strings.Contains(pattern, ",") {
-			cuts = parsePowerCut(pattern)
+		cuts := parsePowerCut(pattern)
+		if cuts == nil {
+			cuts = slices.DeleteFunc(matrix(), func(c powerCut) bool { return !c.matches(pattern) })
 		}
 		if len(cuts) == 0 {
 			return nil, fmt.Errorf("no power cut matches %q; to see their names, pass %s --list", pattern, PowerCuts)
