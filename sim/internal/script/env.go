@@ -45,18 +45,19 @@ type env struct {
 	isLost         func(*metadata.Partition) bool // selects the partitions that the script has destroyed, or is nil
 
 	// A script may change these before boot.
-	config         swarm.Config
-	unmodelled     bool
-	hasObjectStore bool
-	observers      []cluster.Observer
-	level          metadata.FeatureLevel // at which the cluster stays, or 0 for the newest
+	config          swarm.Config
+	unmodelled      bool
+	hasObjectStore  bool
+	observers       []cluster.Observer
+	level           metadata.FeatureLevel // at which the cluster stays, or 0 for the newest
+	snapshotEntries int64                 // between snapshots of the metadata, or 0 to draw it
 }
 
 // boot starts the cluster. The voters are its first nodes.
 func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.config.Nodes, e.config.Voters, e.config.Replication = nodes, min(voters, nodes), nodes
 	e.config.NetMicros, e.config.DiskMicros, e.config.JournalFileBytes = 300, 300, 8<<10
-	e.config.SnapshotEntries = pick[int64](e.rng, 2, 5, 10_000)
+	e.config.SnapshotEntries = cmp.Or(e.snapshotEntries, pick[int64](e.rng, 2, 5, 10_000))
 	e.Cluster = e.run.NewSeparate("a script's cluster", e.rng.Uint64(), e.config)
 	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
 	e.Settings, e.Unmodelled = settings, e.unmodelled

@@ -62,12 +62,16 @@ func ids(nodes []node) (list []int32) {
 
 // create creates a topic whose partitions all have the same replicas.
 func (e *env) create(name string, partitions int32, replicas ...node) {
+	e.request(e.anyNode(), creation(name, partitions, replicas...))
+	e.settle()
+}
+
+func creation(name string, partitions int32, replicas ...node) *kmsg.CreateTopicsRequest {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	for i := range partitions {
 		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: ids(replicas)})
 	}
-	e.request(e.anyNode(), &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{t}})
-	e.settle()
+	return &kmsg.CreateTopicsRequest{TimeoutMillis: timeoutMillis, Topics: []kmsg.CreateTopicsRequestTopic{t}}
 }
 
 // reassignment returns the request that moves the first partition. Without replicas it cancels the move.

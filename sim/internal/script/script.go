@@ -60,6 +60,7 @@ var scripts = []script{
 	{"topic policies reject exactly the violations", tightenPolicies},
 	{"recovery waits as long as configured", restartBesideDeadVoter},
 	{"a late replica keeps exactly its committed records", returnLateAfterPowerCut},
+	{"a broker is alive while its metadata moves", withholdMetadata},
 }
 
 // ended is the panic that leaves a script after a violation.

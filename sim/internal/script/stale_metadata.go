@@ -1,0 +1,55 @@
+package script
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+)
+
+// withholdMetadata keeps large metadata changes from a broker whose heartbeats still arrive. It must be fenced if that
+// lasts, but not while it receives a snapshot that takes several session timeouts.
+func withholdMetadata(e *env) {
+	const (
+		session                = 3 * time.Second
+		controllerNode, broker = 1, 2
+	)
+	e.config.SessionMillis, e.config.Cleanup.ChunkBytes, e.snapshotEntries = session.Milliseconds(), 256, 200
+	e.boot(2, 1)
+	isFenced := func() bool {
+		b, _ := e.image().Broker(broker)
+		return b.Fenced
+	}
+	from, to := e.Machine(controllerNode).Host(), e.Machine(broker).Host()
+	e.Net.DropLargePackets(from, to)
+	for i := range 8 {
+		e.request(controllerNode, creation(fmt.Sprint(topic, i), 40, controllerNode))
+	}
+	if e.oneIn(2) {
+		took := e.await("the broker is fenced", isFenced)
+		e.require(took > session*3/4 && took < 3*session, "the broker is fenced after %v", took)
+		e.never(session, "the broker is unfenced without its metadata", func() bool { return !isFenced() })
+		e.Net.PassLargePackets(from, to)
+		e.settle()
+		return
+	}
+
+	// The controller keeps 1,000 entries before its snapshot, and has up to 256 on their way.
+	for i := range 1500 {
+		e.request(controllerNode, kafka.SetConfigRequest(kmsg.ConfigResourceTypeTopic, topic+"0", "retention.bytes", fmt.Sprint(1<<30+i)))
+	}
+	e.Net.PassLargePackets(from, to)
+	isLoading := func() bool { return e.Controller().Node.Quorum().SnapshotBytesSent(quorum.NodeID(broker)) > 0 }
+	e.await("the broker receives a snapshot", isLoading)
+	e.Net.LimitBandwidth(from, to, 400*time.Millisecond)
+	took := e.await("the broker has the snapshot", func() bool {
+		e.require(!isFenced(), "the broker is fenced while it receives a snapshot")
+		return !isLoading()
+	})
+	e.require(took > session, "the snapshot took only %v", took)
+	e.Net.Heal()
+	e.settle()
+}
