@@ -28,7 +28,7 @@ func (t *Table) AbandonHandover() {
 	}
 }
 
-// reachability decides whether a broker that its followers cannot reach hands over its leaderships. A handover discards
+// reachability decides whether a broker that its followers cannot reach hands over its leaderships by self-fencing. That discards
 // the uncommitted records of all its partitions, including those that were acknowledged with acks=1.
 type reachability struct {
 	*local.Catalog
@@ -74,9 +74,9 @@ func (r *reachability) review(now clock.Instant, out *Out) {
 		r.warned = ""
 	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
-		r.warn("nothing has committed since it last tried a handover", out)
+		r.warn("nothing has committed since it last fenced itself", out)
 	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.wouldLoseOldRecords(p, repeats, now) }):
-		r.warn("a handover would discard acknowledged records that are older than replica.lag.time.max.ms", out)
+		r.warn("self-fencing would discard acknowledged records that are older than replica.lag.time.max.ms", out)
 	default:
 		r.unreachable = true
 		if repeats {
