@@ -46,15 +46,14 @@ func (c *Controller) ElectCandidates(image metadata.Image, elections []candidate
 }
 
 // awaitsLogComparison reports whether an eligible leader replica must not be elected before its log is
-// compared with another's. A topic that allows unclean elections does not wait for that. The sole member of an ELR
-// waits only for its own report, which it withholds while its journal is missing.
+// compared with another's. The sole member of an ELR, and any member if the topic allows unclean elections, waits only
+// for its own report, which it withholds while its journal is missing.
 func (d *draft) awaitsLogComparison(p *metadata.Partition, n metadata.NodeID) bool {
 	if !slices.Contains(p.Restarted, n) {
 		return false
 	}
-	if len(p.ELR) == 1 {
-		return len(originalReplicas(p)) > 1 && d.unclean != nil && !d.unclean.HasReported(d.image, p, n)
+	if t, _ := d.image.TopicByID(p.Topic); len(p.ELR) > 1 && !d.topicConfig(t).UncleanLeaderAllowed {
+		return true
 	}
-	t, _ := d.image.TopicByID(p.Topic)
-	return !d.topicConfig(t).UncleanLeaderAllowed
+	return len(originalReplicas(p)) > 1 && d.unclean != nil && !d.unclean.HasReported(d.image, p, n)
 }
