@@ -12,7 +12,7 @@ type metadataProgress struct {
 	applied int64
 	// committed is the committed offset in the last response to one. The broker is behind while applied is lower.
 	committed int64
-	// snapshotBytes is how much of a snapshot the broker had received at its last heartbeat.
+	// snapshotBytes is the most of a snapshot that the broker has received since it last applied a record.
 	snapshotBytes int64
 	// movedAt is when the broker last made progress, or was not behind.
 	movedAt clock.Instant
@@ -20,14 +20,14 @@ type metadataProgress struct {
 
 func (p *metadataProgress) observeApplied(offset int64, now clock.Instant) {
 	if offset > p.applied || offset >= p.committed {
-		p.applied, p.movedAt = max(p.applied, offset), now
+		p.applied, p.snapshotBytes, p.movedAt = max(p.applied, offset), 0, now
 	}
 }
 
 // ObserveSnapshot takes how much of a snapshot a broker has received. It applies nothing until it has all of it, which
 // may take long on a slow link.
 func (s *Sessions) ObserveSnapshot(n metadata.NodeID, receivedBytes int64, now clock.Instant) {
-	if sess := s.byNode[n]; sess != nil && receivedBytes != sess.progress.snapshotBytes {
+	if sess := s.byNode[n]; sess != nil && receivedBytes > sess.progress.snapshotBytes {
 		sess.progress.snapshotBytes, sess.progress.movedAt = receivedBytes, now
 	}
 }

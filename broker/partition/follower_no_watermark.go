@@ -18,8 +18,10 @@ func (f *follower) setsUnknownTailAside(p *local.Partition, state *metadata.Part
 	minISR := f.Image.EffectiveMinISR(state)
 	exceedsWriteQuorum := len(state.Replicas)-len(state.Adding) > max(2, minISR)
 	usesQuorum := p.Topic.Config.QuorumCommit && exceedsWriteQuorum
-	wasCompared := p.Rare.IneligibleEpoch == state.UnverifiedEpoch
-	return f.Image.FeatureLevel() >= metadata.LevelClusterDefaults && (usesQuorum || minISR == 1 || wasCompared)
+	level := f.Image.FeatureLevel()
+	// From LevelWatermark, a forked log may be passed over although it is the more advanced one.
+	wasCompared := p.Rare.IneligibleEpoch == state.UnverifiedEpoch && level < metadata.LevelWatermark
+	return level >= metadata.LevelClusterDefaults && (usesQuorum || minISR == 1 || wasCompared)
 }
 
 // noteIneligible records that such a replica runs while its partition has no leader, without being eligible. An

@@ -303,6 +303,37 @@ func TestFormerMemberLeadsBesideAnAbsentReplica(t *testing.T) {
 	mustPlay(t, elect(8*time.Second))
 }
 
+func TestFormerMemberThatCouldCommitNothingWaitsForTheIntactReplica(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 1000
+		e.boot(3, 1, metadata.Config{Name: "pawl.flush", Value: "os"})
+		e.Check.AllowUnsyncedAppends(firstPartition)
+		e.create(topic, 1, 2, 3)
+		e.produce(acksAll, message{})
+		unblock := e.block(3, 1)
+		e.await("the intact replica leaves the ISR", func() bool { return !e.inSync(3) })
+		e.powerOff(2)
+		e.await("the partition has no leader", e.isLeaderless)
+		e.start(2)
+		e.never(5*time.Second, "the crashed replica leads", func() bool { return !e.isLeaderless() })
+		unblock()
+		e.settle()
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+	})
+}
+
+func TestBrokersStayEligibleIfAControllerWithoutReplicasFailsWithThem(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 3)
+		e.produce(acksAll, message{})
+		e.powerOff(1, 2, 3)
+		e.start(1, 2)
+		e.RunFor(recoveryWait)
+		e.await("the replica that has returned leads", func() bool { return e.partition().Leader == 2 })
+	})
+}
+
 func TestBrokersThatFailTogetherStayEligible(t *testing.T) {
 	for _, crash := range []func(*cluster.Machine){(*cluster.Machine).Kill, (*cluster.Machine).PowerOff} {
 		mustPlay(t, func(e *env) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/producer"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -46,6 +47,27 @@ func TestUncleanElectionPassesOverAnOfflineLog(t *testing.T) {
 		e.retry(producer.UncleanElection(firstPartition, metadata.NoNode))
 		e.await("the intact replica leads", func() bool { return e.partition().Leader == 3 })
 		e.Machine(2).Heal()
+	})
+}
+
+func TestRestartedReplicaWithoutItsJournalWinsNoUncleanElection(t *testing.T) {
+	inEachCommitMode(t, func(e *env, mode string) {
+		e.config.Disks.Journal, e.config.MinISR, e.config.Commit = 1, 2, swarm.QuorumByDefault
+		e.boot(4, 1, metadata.Config{Name: "unclean.leader.election.enable", Value: "true"}, metadata.Config{Name: metadata.CommitConfig, Value: mode})
+		e.Check.AllowUncleanElection(firstPartition)
+		e.create(topic, 1, 2, 3, 4)
+		e.produce(acksAll, message{})
+		e.kill(2, 3, 4)
+		e.settle()
+		for _, m := range e.Machines[1:3] {
+			m.JournalUnmounted, m.HoldDiskRepair = true, true
+			m.ReleaseHold()
+		}
+		e.never(10*time.Second, "an offline log leads", func() bool { return !e.isLeaderless() })
+		e.start(4)
+		e.await("the intact replica leads", func() bool { return e.partition().Leader == 4 })
+		e.Machine(2).Heal()
+		e.Machine(3).Heal()
 	})
 }
 

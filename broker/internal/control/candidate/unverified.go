@@ -16,16 +16,17 @@ const startWait = 12 * time.Second
 // records. Without that proof the candidate wins, and the other replica keeps what it knows to be committed.
 func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, quorum Quorum) (Election, bool) {
 	savesWatermarks := image.FeatureLevel() >= metadata.LevelWatermark
-	unsynced := savesWatermarks && awaitsAbsentELR(image, p)
+	unsynced := savesWatermarks && awaitsAbsentELR(image, p) && rs.couldCommit(image, p)
 	if unsynced {
 		candidates = rs.reported(image, p, p.LastKnownELR)
 	}
-	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return wait == 0 || slices.Contains(p.ELR, n) })
+	trustsCandidates := wait == 0 && !unsynced // the operator's choice
+	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return trustsCandidates || slices.Contains(p.ELR, n) })
 	if len(candidates) <= int(p.Quorum.MaxBehind) || !rs.waitHasExpired(image, p, candidates, ineligible, wait, quorum) {
 		return Election{}, false
 	}
 	e := rankCandidates(p, candidates)
-	e.Unverified, e.Doubtful = true, wait != 0 || unsynced
+	e.Unverified, e.Doubtful = true, !trustsCandidates
 	best := e.Best[0]
 	ahead := slices.DeleteFunc(rs.reported(image, p, ineligible), func(c Candidate) bool {
 		// It may have records that an election or a deletion has given up since.
@@ -53,14 +54,20 @@ func awaitsAbsentELR(image metadata.Image, p *metadata.Partition) bool {
 	return !p.Quorum.Active() && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, isUp)
 }
 
+// couldCommit reports whether enough replicas have reported for a new leader to commit. Otherwise an election gains
+// little, and may make an absent replica diverge.
+func (rs *Reports) couldCommit(image metadata.Image, p *metadata.Partition) bool {
+	return len(rs.reported(image, p, p.Replicas)) >= image.EffectiveMinISR(p)
+}
+
 // waitHasExpired reports whether every candidate has waited for the absent replicas, and then for the reports of the
 // ineligible ones.
 func (rs *Reports) waitHasExpired(
 	image metadata.Image, p *metadata.Partition, candidates []Candidate, ineligible []metadata.NodeID, wait time.Duration, quorum Quorum,
 ) bool {
 	grace := rs.grace(image, p, ineligible, quorum)
-	if len(rs.reported(image, p, p.Replicas)) < image.EffectiveMinISR(p) {
-		quorum = nil // an earlier election could commit nothing, so the voters' wait does not count
+	if len(p.ELR) == 0 || !rs.couldCommit(image, p) {
+		quorum = nil // the voters' wait for an eligible replica does not count
 	}
 	isWaiting := func(c Candidate) bool { return waited(quorum, p, candidates, c, wait, grace)-grace < wait }
 	return wait >= 0 && !slices.ContainsFunc(candidates, isWaiting)

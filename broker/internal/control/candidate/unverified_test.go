@@ -131,6 +131,20 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 	}
 }
 
+// The last leader has registered after a crash, which has emptied the ELR, but is still fenced.
+func TestFormerMemberDoesNotOutrunTheLastLeader(t *testing.T) {
+	p := &metadata.Partition{
+		Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2, 3}, LastKnownELR: []metadata.NodeID{3, 1}, Leader: metadata.NoNode, LeaderEpoch: 1,
+	}
+	for _, wait := range []time.Duration{0, time.Minute} {
+		var reports Reports
+		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, wait/2))
+		if elections := ReadyElections(&reports, imageWithTwoBrokers(t, metadata.LevelWatermark, p), 1, wait, allInContact{}); len(elections) > 0 {
+			t.Errorf("with a wait of %v, node %d is elected", wait, elections[0].Best[0].Node)
+		}
+	}
+}
+
 type allInContact struct{ Quorum }
 
 func (allInContact) InContact(metadata.NodeID) bool { return true }
