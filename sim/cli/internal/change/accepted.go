@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 // Accepted is the set of the functions whose decisions need no run, each as FILE:FUNCTION.
@@ -16,8 +18,12 @@ func (a Accepted) Has(p Point) bool { return a[p.owner()] }
 
 // ParseAccepted reads the lines of sim/unreached.txt. Each must name a changed function, and a test in the source tree.
 func (c *Change) ParseAccepted(text string, source fs.FS) (Accepted, error) {
+	normalized, err := textfile.Normalize([]byte(text))
+	if err != nil {
+		return nil, err
+	}
 	accepted := Accepted{}
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(string(normalized), "\n") {
 		switch words := strings.Fields(line); {
 		case len(words) == 0 || strings.HasPrefix(words[0], "#"):
 		case len(words) < 3:

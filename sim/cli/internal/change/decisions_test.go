@@ -75,10 +75,17 @@ func TestAcceptedLineIsRejected(t *testing.T) {
 	}
 }
 
+func TestAcceptedFileFromWindows(t *testing.T) {
+	if accepted, err := parseAccepted("\ufeff# comment\ra.go:F p:TestFull a reason\r\n"); err != nil || !accepted["a.go:F"] {
+		t.Errorf("got %v, %v", accepted, err)
+	}
+}
+
 func FuzzParseAccepted(f *testing.F) {
 	f.Add("# comment\n\na.go:F p:TestFull a reason\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if accepted, _ := parseAccepted(text); len(accepted) > 0 && !strings.Contains(text, ":TestFull") {
+		ascii := strings.ReplaceAll(text, "\x00", "") // of UTF-16
+		if accepted, _ := parseAccepted(text); len(accepted) > 0 && !strings.Contains(ascii, ":TestFull") {
 			t.Errorf("accepted %v without a test", accepted)
 		}
 	})

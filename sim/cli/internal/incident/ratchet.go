@@ -26,6 +26,9 @@ type Ratchet struct {
 	// before the header and at the end.
 	comments          map[string]string
 	preamble, trailer string
+	// strayKeys are the keys of stops that name nothing in the layout. findStrays sets them on first use.
+	strayKeys  []string
+	findStrays sync.Once
 }
 
 type accepted struct {

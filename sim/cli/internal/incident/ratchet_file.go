@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const acceptedHeader = `# The accepted result of each incident, as figure+tolerance; see docs/simulation/incidents.md. --tighten lowers the figures.
@@ -25,14 +26,21 @@ var headerPattern = regexp.MustCompile(`^# (The accepted result of each incident
 
 var cellPattern = regexp.MustCompile(`^(` + endlessText + `|\d{1,10}(?:\.\d)?)(?:\+(\d{1,10}(?:\.\d)?))?$`)
 
+// subjectPattern matches what can be the name of a node, a zone or an incident in some user's layout.
+var subjectPattern = regexp.MustCompile(`^(node-\d+|zone-[^/]*|[a-z-]+/[^/]+(/[a-z0-9-]+){1,2})$`)
+
 func (a accepted) checksum(name string) string {
 	return fmt.Sprintf("%04x", uint16(crc32.ChecksumIEEE(fmt.Append(nil, a.row(name)))))
 }
 
 // ParseRatchet reads a file of accepted results.
 func ParseRatchet(text string) (*Ratchet, error) {
+	normalized, err := textfile.Normalize([]byte(text))
+	if err != nil {
+		return nil, err
+	}
 	r := &Ratchet{accepted: map[string]accepted{}, stops: map[string]acceptedStops{}, comments: map[string]string{}}
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(string(normalized), "\n") {
 		if err := r.parseLine(line); err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
@@ -42,7 +50,7 @@ func ParseRatchet(text string) (*Ratchet, error) {
 
 func (r *Ratchet) parseLine(line string) error {
 	if !utf8.ValidString(line) {
-		return errors.New("invalid UTF-8")
+		return errors.New("invalid UTF-8; save the file as UTF-8")
 	}
 	line = strings.TrimSpace(line)
 	entry, reason, _ := strings.Cut(line, "#")
@@ -73,6 +81,9 @@ func (r *Ratchet) addKey(key string) error {
 func (r *Ratchet) parseStops(fields []string, reason string) error {
 	if len(fields) < 2 {
 		return errors.New("stops needs a node, a zone or an incident, and then the topics")
+	}
+	if !subjectPattern.MatchString(fields[1]) {
+		return fmt.Errorf("stops: got %q, want a name such as node-2, zone-a or cut/node-2/8s", fields[1])
 	}
 	for _, topic := range fields[2:] {
 		if err := metadata.ValidateTopicName(topic); err != nil {

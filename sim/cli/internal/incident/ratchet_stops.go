@@ -5,6 +5,7 @@ package incident
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,6 +36,24 @@ func (in Incident) stopsKey() string {
 	return stopsKeyword + " " + in.Name()
 }
 
+// strayKeysFor is for an incident without a line of stops. It returns the keys that may be misspellings of its own: those
+// that name nothing in the layout. An incident that the file does not list at all is new, and gets none.
+func (r *Ratchet) strayKeysFor(first Result) []string {
+	if _, isListed := r.comments[first.Name]; !isListed {
+		return nil
+	}
+	r.findStrays.Do(func() {
+		r.mu.Lock()
+		strays := maps.Clone(r.stops)
+		r.mu.Unlock()
+		for _, in := range product([]*Layout{first.incident.layout}) {
+			delete(strays, in.stopsKey())
+		}
+		r.strayKeys = slices.Sorted(maps.Keys(strays))
+	})
+	return r.strayKeys
+}
+
 // confirmStops adds a regression for the topics that newly stop. A simulated stop must recur with the following seeds.
 func (r *Ratchet) confirmStops(first Result, run func(seed uint64) Result) Result {
 	if first.harms == nil {
@@ -44,7 +63,7 @@ func (r *Ratchet) confirmStops(first Result, run func(seed uint64) Result) Resul
 	r.mu.Lock()
 	a, ok := r.stops[key]
 	r.mu.Unlock()
-	if !ok { // as in the files of release 0.8.0
+	if !ok && r.strayKeysFor(first) == nil { // as in the files of release 0.8.0
 		first.stopsUncompared = len(first.Stops) > 0
 		return first
 	}
@@ -57,8 +76,11 @@ func (r *Ratchet) confirmStops(first Result, run func(seed uint64) Result) Resul
 		added = intersect(added, next.Stops)
 	}
 	if len(added) > 0 {
-		regression := fmt.Sprintf("newly stopped, and not on the line %q: %s; %s", key, listTopics(added), first.Regression)
-		first.Regression = strings.TrimSuffix(regression, "; ")
+		regression := fmt.Sprintf("newly stopped, and not on the line %q: %s", key, listTopics(added))
+		if !ok {
+			regression += fmt.Sprintf("; correct or delete the lines %q, which name nothing in the layout", r.strayKeysFor(first))
+		}
+		first.Regression = strings.TrimSuffix(regression+"; "+first.Regression, "; ")
 	}
 	return first
 }
@@ -87,6 +109,9 @@ func (r *Ratchet) tightenStops(first Result, run func(seed uint64) Result) Resul
 	r.mu.Lock()
 	a, known := r.stops[key]
 	r.mu.Unlock()
+	if !known && r.strayKeysFor(first) != nil { // a new line would accept whatever stops today
+		return first
+	}
 	for n := uint64(1); n < sampledSeeds && !first.incident.IsCounted(); n++ {
 		if known && slices.Equal(intersect(a.topics, stopped), a.topics) {
 			break
