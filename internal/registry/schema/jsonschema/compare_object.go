@@ -7,7 +7,7 @@ import "slices"
 //   - The writer is a conjunction: a list of nodes that its values must all match. c.conjoin builds one. If its types()
 //     is 0, it allows no value.
 //   - A property is covered if a node declares it or matches it by a pattern, so additionalProperties does not apply.
-//   - A pattern cannot be evaluated if it needs a feature that Go's regexp lacks. Its field compiled is then nil.
+//   - A pattern cannot be evaluated if it needs a feature such as backreferences. Its field compiled is then nil.
 //   - c.policy selects the unsafe changes that pass. exact permits none, strict permits requiring a property that has a
 //     default, and lenient also permits adding and removing optional properties.
 //   - c.spend charges work to the comparison's budget, and sets c.err when that is used up.

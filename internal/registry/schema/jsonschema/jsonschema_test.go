@@ -218,7 +218,7 @@ func TestValidate(t *testing.T) {
 		{`{'format':'date'}`, `'2020-02-29'`, `'2021-02-29'`, "date"},
 		{`{'format':'regex'}`, `'a(?=b)'`, `'('`, "regex"},
 		{`{'pattern':'^\\u00e9\\\\u0041$'}`, `'é\\u0041'`, `'éA'`, "does not match"},
-		{`{'properties':{'a':{'pattern':'^(?!x)'}}}`, `{'b':'y'}`, `{'a':'y'}`, "cannot be checked"},
+		{`{'properties':{'a':{'pattern':'(?<!x)y'}}}`, `{'b':'y'}`, `{'a':'y'}`, "cannot be checked"},
 		{`{'not':{'pattern':'(a)\\1','type':'string'}}`, `1`, `'aa'`, "cannot be checked"},
 		{`{'pattern':'(?i)[B-\\uffff]'}`, `1`, `'b'`, "cannot be checked"},
 		{`{` + draft2019 + `'$recursiveAnchor':true,'type':'array','items':{'$recursiveRef':'#'}}`, `[[]]`, `[[1]]`, "/0/0"},

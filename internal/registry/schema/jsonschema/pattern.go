@@ -25,9 +25,9 @@ const (
 // pattern is a regular expression of a schema. It implements the library's Regexp.
 type pattern struct {
 	text string
-	// compiled is nil if the expression needs something that Go's linear-time engine lacks, such as
-	// lookahead or backreferences. The pattern can then be compared as text, but not evaluated.
-	compiled *regexp.Regexp
+	// compiled is a regexp.Regexp, or an extendedRegexp. It is nil if the expression needs something that both lack,
+	// such as lookbehind or backreferences. The pattern can then be compared as text, but not evaluated.
+	compiled interface{ MatchString(string) bool }
 	// size estimates the instructions of the compiled expression.
 	size int
 	// prefix starts every string that matches.
@@ -55,7 +55,9 @@ func (p *pattern) excludes(other *pattern) bool {
 type patternCache struct {
 	byText    map[string]*pattern
 	totalSize int
-	memory    *memory.Allowance
+	// extendedSize is the share of compileExtended. It has its own limit, so that no such pattern invalidates a stored schema.
+	extendedSize int
+	memory       *memory.Allowance
 }
 
 var errPatternsTooLarge = fmt.Errorf("the schema's patterns need more than %d instructions", maxPatternsSize)
@@ -73,7 +75,11 @@ func (c *patternCache) compile(text string) (*pattern, error) {
 		return nil, err
 	}
 	p := &pattern{text: text}
-	if tree != nil {
+	if tree == nil {
+		if err := c.compileExtended(p); err != nil {
+			return nil, err
+		}
+	} else {
 		p.size, p.prefix = programSize(tree), anchoredPrefix(tree)
 		c.totalSize += p.size
 		if c.totalSize > maxPatternsSize {
@@ -99,7 +105,10 @@ func parsePattern(text string) (*syntax.Regexp, error) {
 	if len(text) > maxPatternBytes {
 		return nil, fmt.Errorf("a pattern has %d bytes, and the limit is %d", len(text), maxPatternBytes)
 	}
-	text = goSyntax(text)
+	return parseGoSyntax(goSyntax(text))
+}
+
+func parseGoSyntax(text string) (*syntax.Regexp, error) {
 	if ignoreCaseFlag.MatchString(text) && beyondASCII.MatchString(text) {
 		return nil, nil // Go would fold the case of each character of a range, which takes milliseconds.
 	}

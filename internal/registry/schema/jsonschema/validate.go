@@ -233,7 +233,7 @@ func (m *meter) visitString(n *node, value string) {
 func (m *meter) spendOnPattern(p *pattern, value string) {
 	m.spend(p.matchCost(value))
 	if p.compiled == nil && m.err == nil {
-		m.err = fmt.Errorf("it cannot be checked against the pattern %s, which is not in RE2 syntax (no lookaround or backreferences)", quote(p.text))
+		m.err = fmt.Errorf("it cannot be checked against the pattern %s, which needs more than RE2 syntax and lookahead, or is too large", quote(p.text))
 	}
 }
 
