@@ -359,7 +359,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
-	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s)); err != nil {
+	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s), l.checkPorts(&s)); err != nil {
 		return Serve{}, err
 	}
 

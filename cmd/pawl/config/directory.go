@@ -65,6 +65,9 @@ func (l *loader) readDataDirs(s *Serve) error {
 	if len(paths) > 1 {
 		s.MoreDirs = paths[1:]
 	}
+	if s.DataDir == "" {
+		return fmt.Errorf("%s: %w: log.dirs names no directory", l.values["log.dirs"].source, ErrValue)
+	}
 	if err := host.CheckDistinct(paths); err != nil {
 		return fmt.Errorf("%s: %w: %w", cmp.Or(l.values["log.dirs"].source, l.values[key].source), ErrValue, err)
 	}

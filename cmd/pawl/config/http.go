@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
@@ -35,39 +34,12 @@ func (l *loader) checkHTTPServices(s *Serve) error {
 		return invalid("pawl.http.console.write", "the console is off; it needs pawl.http.listen and pawl.http.console=true")
 	}
 
-	type binding struct{ key, addr string }
-	bound := []binding{{"listeners", s.Listen}, {"pawl.http.listen", s.HTTP}, {"the peer listener", s.PeerListen}}
-	for _, listener := range s.Listeners {
-		bound = append(bound, binding{"listeners", listener.Listen})
-	}
-	for _, c := range s.Controllers {
-		if c.ID == s.NodeID && s.PeerListen == "" {
-			bound = append(bound, binding{"the peer listener", net.JoinHostPort(c.Host, fmt.Sprint(c.Port))})
+	for _, key := range []string{"pawl.registry.listen", "pawl.proxy.listen"} {
+		if l.value(key) != "" && s.Role == metadata.ControllerRole {
+			return invalid(key, "a node with process.roles=controller serves no clients; set it on the brokers")
 		}
-	}
-	for _, service := range []binding{{"pawl.registry.listen", s.Registry}, {"pawl.proxy.listen", s.Proxy}} {
-		if service.addr == "" {
-			continue
-		}
-		if s.Role == metadata.ControllerRole {
-			return invalid(service.key, "a node with process.roles=controller serves no clients; set it on the brokers")
-		}
-		for _, other := range bound {
-			if addressesClash(service.addr, other.addr) {
-				return invalid(service.key, "%s clashes with %s (%s); choose another port", service.addr, other.key, other.addr)
-			}
-		}
-		bound = append(bound, service)
 	}
 	return nil
-}
-
-// addressesClash reports whether two listeners are certain to bind the same port of one address.
-func addressesClash(a, b string) bool {
-	hostA, portA, _ := net.SplitHostPort(a)
-	hostB, portB, _ := net.SplitHostPort(b)
-	isWildcard := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
-	return portA == portB && portA != "0" && (hostA == hostB || isWildcard(hostA) || isWildcard(hostB))
 }
 
 // checkHTTPAuthMode validates pawl.http.auth.

@@ -43,11 +43,14 @@ func TestHTTPServices(t *testing.T) {
 	if err != nil || got.Registry != ":0" || got.Proxy != "127.0.0.1:0" {
 		t.Errorf("registry %q, proxy %q, error %v", got.Registry, got.Proxy, err)
 	}
+	if _, err := load(t, "listeners=PLAINTEXT://:9644\nprocess.roles=broker,controller", nil); err != nil {
+		t.Errorf("the default HTTP port must yield to a listener: %v", err)
+	}
 	for fields, want := range map[string]string{
 		"pawl.registry.listen=:1 pawl.proxy.listen=a:1":             "pawl.proxy.listen: a:1 clashes with pawl.registry.listen",
 		"pawl.proxy.listen=0.0.0.0:9644":                            "clashes with pawl.http.listen",
 		"pawl.registry.listen=:9092":                                "clashes with listeners",
-		"pawl.registry.listen=a:1" + voters:                         "clashes with the peer listener",
+		"pawl.registry.listen=a:1" + voters:                         "clashes with controller.quorum.voters",
 		"pawl.registry.listen=:8 process.roles=controller" + voters: "pawl.registry.listen: a node with process.roles=controller",
 		"pawl.http.console.write=true pawl.http.console=false":      "pawl.http.console.write: the console is off",
 	} {

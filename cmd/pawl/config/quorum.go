@@ -53,13 +53,16 @@ func (l *loader) readRole(s *Serve) error {
 }
 
 // dropUnusableRole clears s.Role, with a warning, if the role cannot work with the quorum settings. The node
-// then has both roles. This is not an error, because such a node ran under releases that ignored
-// process.roles and must still start.
+// then has both roles, as under releases that ignored process.roles. Only a new broker with a voter's id is
+// rejected, because it would take that voter's place in a cluster of its own.
 func (l *loader) dropUnusableRole(s *Serve) {
 	singleNode := len(s.Controllers) == 0 && len(s.BootstrapServers) == 0
-	isVoter := singleNode || slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
+	isVoter := slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.ID == s.NodeID })
 	switch {
 	case s.Role == metadata.BrokerRole && isVoter:
+		l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf("%s: process.roles=broker, but node.id %d is in %s, which makes this node a controller too; "+
+			"give a broker a node.id that no voter has, or a voter process.roles=broker,controller", l.values[metadata.RoleConfig].source, s.NodeID, votersKey))
+	case s.Role == metadata.BrokerRole && singleNode:
 		l.warnings = append(l.warnings, "process.roles=broker does not apply to a voter, so this node is also a controller; list only other nodes in controller.quorum.voters")
 	case s.Role == metadata.ControllerRole && len(s.Controllers) < 2 && s.PeerListen == "":
 		l.warnings = append(l.warnings, "process.roles=controller does not apply to a node that no broker can join, so it is also a broker; set --peer-listen")
