@@ -22,7 +22,7 @@ type userPassword struct{ user, password string }
 // Client returns the TLS configuration and SASL mechanism for a Kafka client's properties. Either is nil if
 // the protocol does not use it. The caller passes the TLS configuration to ForHost for each connection.
 //
-// Client reads the Java client's keys, librdkafka's keys for passwords, keytabs and PEM files, and
+// Client reads the Java client's keys, librdkafka's keys for passwords, keytabs, PEM and verification, and
 // sasl.oauthbearer.token for a literal token. It ignores all others.
 func Client(props Properties) (cfg *tls.Config, mechanism sasl.Mechanism, err error) {
 	return Host{}.Client(props)
@@ -53,6 +53,9 @@ func (h Host) newClient(s settings) (cfg *tls.Config, mechanism sasl.Mechanism, 
 			return nil, nil, err
 		}
 		cfg = t.clientConfig("") // the host is not known yet
+		if oneOf("false", "f", "0")(s.get("enable.ssl.certificate.verification")) == nil {
+			cfg.InsecureSkipVerify, cfg.VerifyConnection = true, t.checkSuite
+		}
 	}
 	if protocol.SASL() {
 		s.mechanism = strings.ToUpper(cmp.Or(s.get("sasl.mechanism"), s.get("sasl.mechanisms")))

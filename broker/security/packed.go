@@ -35,7 +35,7 @@ type packedClient struct {
 var secretReference = regexp.MustCompile(`^\s*\$\{secret:(\w[\w.-]*)\}\s*$`)
 
 // secretKeys matches the keys that may have a reference. Errors may quote the values of others.
-var secretKeys = regexp.MustCompile(`\.(username|password|jaas\.config|token|client\.id|client\.secret|key|certificate\.chain|certificates|location|keytab)$`)
+var secretKeys = regexp.MustCompile(`\.(username|password|jaas\.config|token|client\.id|client\.secret|key|certificate\.chain|certificates|pem|location|keytab)$`)
 
 func isPath(key string) bool {
 	return strings.HasSuffix(key, ".location") || key == keytabKey || key == "keyTab" || key == krb5ConfKey

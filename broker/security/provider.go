@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -93,6 +94,10 @@ func newTokenSource(s settings, options Properties, log *slog.Logger) (*tokenSou
 	const prefix = "sasl.oauthbearer."
 	if token := s.get(prefix + "token"); token != "" {
 		return &tokenSource{cached: token}, nil
+	}
+	if location, pem := s.get("https.ca.location"), s.get("https.ca.pem"); location+pem != "" { // librdkafka's
+		options = maps.Collect(maps.All(options))
+		options["ssl.ca.location"], options["ssl.ca.pem"] = location, pem
 	}
 	source, err := newEndpoint(s, prefix+"token.endpoint.url", options, log)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,14 +62,15 @@ type reloader struct {
 type storeSource struct {
 	settingKey string   // the setting that errors name
 	inline     string   // PEM text from the configuration, or empty
-	paths      []string // the files whose concatenation is the store, if inline is empty
+	paths      []string // the files whose concatenation is the store, after inline
 }
 
-// storeForms has the settings of each form in which a kind of store can be given: as PEM text, as librdkafka's files or as
-// Java's file.
+// storeForms has the settings of each form in which a kind of store can be given: as PEM text, as librdkafka's files, as
+// Java's file or, for a client, as librdkafka's PEM text.
 var storeForms = map[string][][]string{
-	"keystore":   {{"ssl.keystore.certificate.chain", "ssl.keystore.key"}, {"ssl.certificate.location", "ssl.key.location"}, {"ssl.keystore.location"}},
-	"truststore": {{"ssl.truststore.certificates"}, {"ssl.ca.location"}, {"ssl.truststore.location"}},
+	"keystore": {{"ssl.keystore.certificate.chain", "ssl.keystore.key"}, {"ssl.certificate.location", "ssl.key.location"}, {"ssl.keystore.location"},
+		{"ssl.certificate.pem", "ssl.key.pem"}},
+	"truststore": {{"ssl.truststore.certificates"}, {"ssl.ca.location"}, {"ssl.truststore.location"}, {"ssl.ca.pem"}},
 }
 
 const inlineForm = 0 // an index in storeForms
@@ -85,6 +87,8 @@ func findStore(s settings, kind string) (source storeSource, err error) {
 			switch value := s.get(key); {
 			case value == "", hasOwnStore && !isSetForListener(form):
 				continue
+			case s.listener == "" && strings.HasSuffix(key, ".pem"): // librdkafka combines these with its files
+				source.inline += value
 			case isTaken:
 				return source, s.errorf(key, "cannot be combined with %s", s.effectiveKey(source.settingKey))
 			case i == inlineForm:

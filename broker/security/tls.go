@@ -40,7 +40,7 @@ func newTLS(s settings, log *slog.Logger) (t *TLS, err error) {
 	t.mapsURI = strings.EqualFold(s.get(principalSourceKey), "uri")
 	algorithm := s.get(hostCheckKey)
 	t.verifyHost = strings.EqualFold(algorithm, "https")
-	if !t.verifyHost && algorithm != "" && algorithm != "none" {
+	if !t.verifyHost && algorithm != "" && !strings.EqualFold(algorithm, "none") {
 		return nil, s.errorf(hostCheckKey, "want https or an empty value")
 	}
 	return t, t.applyVersionsAndSuites(s)

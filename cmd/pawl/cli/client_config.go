@@ -5,10 +5,13 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,46 +26,15 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
 )
 
-// clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of
-// librdkafka. Other keys are ignored in a file, which applications may share, and rejected in -X.
-var clientPropertyKeys = strings.Fields(`bootstrap.servers client.id security.protocol
-	sasl.mechanism sasl.jaas.config sasl.username sasl.password sasl.password.location
-	sasl.oauthbearer.token sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.scope sasl.oauthbearer.header.urlencode
-	sasl.oauthbearer.client.id sasl.oauthbearer.client.secret sasl.oauthbearer.extensions
-	sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret
-	sasl.kerberos.service.name sasl.kerberos.principal sasl.kerberos.keytab java.security.krb5.conf
-	ssl.ca.location ssl.certificate.location ssl.key.location ssl.key.password
-	ssl.keystore.location ssl.keystore.password ssl.keystore.type ssl.keystore.key ssl.keystore.certificate.chain
-	ssl.truststore.location ssl.truststore.password ssl.truststore.type ssl.truststore.certificates
-	ssl.enabled.protocols ssl.cipher.suites ssl.endpoint.identification.algorithm`)
-
-func isClientProperty(key string) bool {
-	if strings.HasPrefix(key, registryclient.KeyPrefix+"ssl.") {
-		key = strings.TrimPrefix(key, registryclient.KeyPrefix)
-	}
-	return slices.Contains(clientPropertyKeys, key) || slices.Contains(registryclient.PropertyKeys, key)
-}
-
 // clientConfig is a Kafka client's properties. Errors never quote a value, which may be a secret.
 type clientConfig security.Properties
 
 // loadClientConfig reads a properties file, if one is named, and applies the -X flags.
 func loadClientConfig(file string, overrides []string) (clientConfig, error) {
-	config := clientConfig{}
-	// librdkafka also spells this key in the plural.
-	canonical := strings.NewReplacer("sasl.mechanisms", "sasl.mechanism").Replace
+	config, flags := clientConfig{}, clientConfig{}
 	if file != "" {
-		f, err := os.Open(file)
-		if err != nil {
+		if err := config.readFile(file); err != nil {
 			return nil, Usage("client properties: %v", err)
-		}
-		defer f.Close()
-		entries, err := properties.Parse(f, file)
-		if err != nil {
-			return nil, Usage("client properties: %v", err)
-		}
-		for _, e := range entries {
-			config[canonical(e.Key)] = e.Value
 		}
 	}
 	for _, override := range overrides {
@@ -70,31 +42,41 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 		if !ok {
 			return nil, Usage("-X: want key=value")
 		}
-		key = canonical(key)
-		if !isClientProperty(key) {
+		if key = canonicalKey(key); !isClientProperty(key) {
 			return nil, Usage("-X %s: want a key such as security.protocol, sasl.mechanism, sasl.username, sasl.password or ssl.ca.location (docs/operations/security.md)", key)
 		}
-		config[key] = value
+		flags[key] = value
+	}
+	config.choosePassword()
+	flags.choosePassword()
+	if err := config.override(flags); err != nil {
+		return nil, err
 	}
 	return config, config.readPassword()
 }
 
-// readPassword replaces sasl.password.location by its file's content. Any other password takes precedence.
-func (c clientConfig) readPassword() error {
-	path := c["sasl.password.location"]
-	delete(c, "sasl.password.location")
-	switch {
-	case path == "" || c["sasl.password"] != "":
-	case c["sasl.jaas.config"] != "":
-		delete(c, "sasl.username")
-	default:
-		password, err := os.ReadFile(path)
-		if err != nil {
-			return Usage("sasl.password.location: %v", errors.Unwrap(err))
-		}
-		c["sasl.password"] = string(password)
+func (c clientConfig) readFile(file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
 	}
-	return nil
+	defer f.Close()
+	entries, err := properties.Parse(f, file)
+	written := map[string]string{}
+	for _, e := range entries {
+		written[e.Key] = e.Value
+		key := canonicalKey(e.Key)
+		// Beside an alias that the Java client ignores, its own key wins.
+		isShadowed := key != e.Key && written[key] != "" && e.Key != "sasl.mechanisms"
+		switch {
+		case key == serversKey && e.Value == "":
+		case !isShadowed:
+			c[key] = e.Value
+		case key == serversKey && !slices.Equal(c.bootstrapServers(), clientConfig{key: e.Value}.bootstrapServers()):
+			return fmt.Errorf("%s: %s differs from %s; remove one of them", e.Position, e.Key, key) // librdkafka takes the last
+		}
+	}
+	return err
 }
 
 // PackClientConfig reads a properties file, if one is named, for a client that runs in a broker. It returns the file's
@@ -104,7 +86,11 @@ func PackClientConfig(file string) (servers []string, secret []byte, err error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	props := config.withDefaultMechanism()
+	// A link would run without a key long after anyone had read a warning.
+	if err := cmp.Or(config.checkSupport(rejected), config.checkSupport(ignoredWithWarning)); err != nil {
+		return nil, nil, err
+	}
+	props := config.resolved()
 	maps.DeleteFunc(props, func(key, _ string) bool { return !slices.Contains(clientPropertyKeys, key) })
 	secret, err = security.PackClient(props)
 	return config.bootstrapServers(), secret, err
@@ -120,20 +106,58 @@ func (c clientConfig) bootstrapServers() (addrs []string) {
 	return addrs
 }
 
-// withDefaultMechanism returns a copy in which sasl.mechanism defaults to PLAIN, or to GSSAPI if the login is for Kerberos.
-func (c clientConfig) withDefaultMechanism() security.Properties {
-	props := security.Properties{"sasl.mechanism": "PLAIN"}
-	if c["sasl.username"] == "" && (strings.Contains(c["sasl.jaas.config"], "Krb5LoginModule") || c["sasl.kerberos.keytab"] != "") {
-		props["sasl.mechanism"] = "GSSAPI"
+// mechanism returns sasl.mechanism, which defaults to PLAIN, or to GSSAPI if the login is for Kerberos.
+func (c clientConfig) mechanism() string {
+	mechanism, isSet := c["sasl.mechanism"]
+	namesKerberos := c[jaasKey] == "" && c["sasl.kerberos.principal"]+c["sasl.kerberos.service.name"] != ""
+	switch {
+	case isSet:
+		return strings.ToUpper(strings.TrimSpace(mechanism))
+	case c[userKey] == "" && (namesKerberos || strings.Contains(c[jaasKey], "Krb5LoginModule") || c["sasl.kerberos.keytab"] != ""):
+		return "GSSAPI"
 	}
+	return "PLAIN"
+}
+
+func (c clientConfig) protocol() security.Protocol {
+	return security.Protocol(strings.ToUpper(strings.TrimSpace(c["security.protocol"])))
+}
+
+// hashedCertificate matches the names under which OpenSSL finds certificates in a directory.
+var hashedCertificate = regexp.MustCompile(`^[0-9a-f]{8}\.\d+$`)
+
+// resolved returns a copy for package security. It has the mechanism, and the certificates that librdkafka would find
+// on this machine if a CA location is a directory, or probe for the system's.
+func (c clientConfig) resolved() security.Properties {
+	props := security.Properties{}
 	maps.Copy(props, c)
+	props["sasl.mechanism"] = c.mechanism()
+	for _, prefix := range []string{"ssl.ca.", "https.ca.", registryclient.KeyPrefix + "ssl.ca."} {
+		location, certificates := c[prefix+"location"], ""
+		if info, err := os.Stat(location); err == nil && info.IsDir() { // opening a pipe would consume it
+			entries, _ := os.ReadDir(location) // without certificates, package security rejects the location
+			for _, e := range entries {
+				if hashedCertificate.MatchString(e.Name()) {
+					pem, _ := os.ReadFile(filepath.Join(location, e.Name())) // OpenSSL also skips a dangling link
+					certificates += string(pem)
+				}
+			}
+		}
+		if certificates != "" || location == systemCertificates {
+			props[prefix+"location"] = ""
+			props[prefix+"pem"] += certificates
+		}
+	}
 	return props
 }
 
 // credentials returns the TLS configuration and the SASL mechanism, each nil if security.protocol does not
 // use it.
 func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
-	tlsConfig, mechanism, err := security.Host{AWSKeys: backend.AWSKeys()}.Client(c.withDefaultMechanism())
+	if err := c.checkSupport(rejected); err != nil {
+		return nil, nil, err
+	}
+	tlsConfig, mechanism, err := security.Host{AWSKeys: backend.AWSKeys()}.Client(c.resolved())
 	// An invalid property is a usage error, except for the ssl keys: an unusable key store or trust store is
 	// a failure rather than a mistake in the command line.
 	if keyErr, ok := errors.AsType[*security.KeyError](err); ok && !strings.HasPrefix(keyErr.Key, "ssl.") {
@@ -143,9 +167,9 @@ func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 }
 
 // options returns the client id and the login as options, and the TLS configuration for the dialer.
-func (c clientConfig) options() ([]kgo.Opt, *tls.Config, error) {
-	opts := []kgo.Opt{kgo.ClientID(cmp.Or(c["client.id"], "pawl"))}
-	tlsConfig, mechanism, err := c.credentials()
+func (a *App) options() ([]kgo.Opt, *tls.Config, error) {
+	opts := []kgo.Opt{kgo.ClientID(cmp.Or(a.config["client.id"], "pawl"))}
+	tlsConfig, mechanism, err := a.credentials()
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}

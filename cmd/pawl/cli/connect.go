@@ -42,7 +42,7 @@ const (
 // dialOptions returns the options by which a client reaches a broker and logs in. With abortRequests,
 // requests in flight to a hung broker fail too, so the client may repeat one that has taken effect.
 func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
-	opts, tlsConfig, err := a.config.options()
+	opts, tlsConfig, err := a.options()
 	dial := a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests})
 	return append(opts, kgo.Dialer(dial)), err
 }

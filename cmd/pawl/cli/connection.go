@@ -47,10 +47,16 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 	if a.config, err = loadClientConfig(file, a.properties); err != nil {
 		return err
 	}
+	if a.needsDefaultBrokers(cmd) {
+		if err := a.config.checkNoOtherCluster(); err != nil {
+			return err
+		}
+	}
 	name, err := a.selectProfile(cmd)
 	if err == nil && name != profile.None {
 		err = a.applyProfile(cmd, name)
 	}
+	a.warnOfIgnoredKeys(a.config)
 	a.brokers = a.seeds()
 	if flag := a.targetFlag(cmd); flag != "" {
 		a.rewriteAdvice = addTarget(cmd.Root(), flag, a.args...)
@@ -60,6 +66,19 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 		a.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(a.brokers, ",")))
 	}
 	return err
+}
+
+// needsDefaultBrokers reports whether the command would use the brokers of the default address or the default profile.
+func (a *App) needsDefaultBrokers(cmd *cobra.Command) bool {
+	isNamed := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || len(a.config.bootstrapServers()) > 0 || a.profileFlag != "" && a.profileFlag != profile.None
+	if isSchemaCommand(cmd) {
+		isNamed = isNamed || cmd.Flags().Changed("registry") || a.Getenv("PAWL_REGISTRY")+a.config[registryKey] != ""
+	}
+	return !isNamed && cmd.Annotations[profile.OnlyByFlag] == ""
+}
+
+func isSchemaCommand(cmd *cobra.Command) bool {
+	return cmd.HasParent() && cmd.Parent().Name() == "schema"
 }
 
 // selectProfile returns the name of the profile that applies, or profile.None. Brokers that are named in another way
@@ -77,7 +96,7 @@ func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
 		name = profile.Default(a.Getenv)
 	}
 	override := cmp.Or(a.Getenv("PAWL_BROKERS"), a.config[serversKey])
-	if cmd.HasParent() && cmd.Parent().Name() == "schema" && !cmd.Flags().Changed("registry") {
+	if isSchemaCommand(cmd) && !cmd.Flags().Changed("registry") {
 		override = cmp.Or(a.Getenv("PAWL_REGISTRY"), override)
 	}
 	if override == "" || name == profile.None {
@@ -119,11 +138,9 @@ func (a *App) applyProfile(cmd *cobra.Command, name string) error {
 		}
 	}
 	a.withholdRegistryLogin(cmd, name, config)
-	if a.config["sasl.jaas.config"] != "" {
-		delete(config, "sasl.username")
-		delete(config, "sasl.password")
+	if err := config.override(a.config); err != nil {
+		return err
 	}
-	maps.Copy(config, a.config)
 	a.config, a.profileInUse = config, name
 	return nil
 }

@@ -66,6 +66,10 @@ func profileCreate(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := config.checkSupport(rejected); err != nil {
+				return err
+			}
+			a.warnOfIgnoredKeys(config)
 			maps.DeleteFunc(config, func(key, _ string) bool { return !isClientProperty(key) })
 			if config["sasl.username"] != "" && config["sasl.password"] != "" {
 				delete(config, "sasl.jaas.config") // it is overridden, and may have another user's password
@@ -105,7 +109,7 @@ func prepareProfile(config clientConfig) (err error) {
 		switch {
 		case strings.TrimRight(value, " \t") != value || !utf8.ValidString(value):
 			err = Usage("%s: a profile cannot keep a value that ends in a space or is not UTF-8", key)
-		case strings.HasSuffix(key, ".location") && value != "":
+		case strings.HasSuffix(key, ".location") && value != "" && value != systemCertificates:
 			config[key], err = filepath.Abs(value)
 		case strings.HasSuffix(key, ".url") && isFileURL && !strings.HasPrefix(path, "/") && !filepath.IsAbs(path):
 			err = Usage("%s: a profile needs an absolute path", key)

@@ -13,7 +13,7 @@ import (
 // value of --registry. The caller closes the client.
 func (a *App) Registry(addresses string) (*registryclient.Client, error) {
 	return a.newRegistryClient(registryclient.Config{
-		Addresses: cmp.Or(addresses, a.Getenv("PAWL_REGISTRY")), Properties: a.config.withDefaultMechanism(), Brokers: a.brokers,
+		Addresses: cmp.Or(addresses, a.Getenv("PAWL_REGISTRY")), Properties: a.config.resolved(), Brokers: a.brokers,
 	})
 }
 
@@ -22,13 +22,13 @@ func (a *App) Registry(addresses string) (*registryclient.Client, error) {
 func (a *App) SourceRegistry(addresses, file string, overrides []string) (*registryclient.Client, error) {
 	config, err := loadClientConfig(file, overrides)
 	if err != nil {
-		return nil, Usage("the source's %s", strings.Replace(err.Error(), "-X", "--from-property", 1))
+		return nil, Usage("the source's %s", strings.NewReplacer("-X ", "--from-property ", "-X:", "--from-property:").Replace(err.Error()))
 	}
-	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: config.withDefaultMechanism(), IsSource: true})
+	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: config.resolved(), IsSource: true})
 }
 
 func (a *App) newRegistryClient(cfg registryclient.Config) (*registryclient.Client, error) {
-	cfg.Timeout = a.timeout.Duration
+	cfg.Timeout, cfg.OtherPassword = a.timeout.Duration, cfg.Properties[verbatimPasswordKey]
 	client, err := registryclient.New(cfg)
 	// As for the brokers, an unusable key store or trust store is a failure and not a usage error.
 	keyErr, isKeyErr := errors.AsType[*security.KeyError](err)

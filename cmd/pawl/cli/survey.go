@@ -54,7 +54,7 @@ func healthCheckOption() kgo.Opt { return kgo.SoftwareNameAndVersion(health.Clie
 // fillReport sets r.Status and r.ClusterID from the node at r.Address.
 func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
 	// Use an unwatched connection. The dial of a watched one fails for a hung node, which would then look like one that is down.
-	opts, tlsConfig, err := a.config.options()
+	opts, tlsConfig, err := a.options()
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -16,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/term"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
@@ -180,10 +178,7 @@ func readPassword(a *App) (password string, err error) {
 	if terminal.IsTerminal(a.In) {
 		password, err = promptPassword(a.In.(*os.File), a.Err)
 	} else {
-		// The two extra bytes leave room for a line ending, and reveal a password that is too long.
-		in := io.LimitReader(textfile.NewReader(a.In), maxPasswordBytes+2)
-		password, err = bufio.NewReader(in).ReadString('\n')
-		password = strings.TrimRight(password, "\r\n")
+		password, err = readPasswordLine(a.In)
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):

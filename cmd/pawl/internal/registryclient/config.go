@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"net/url"
@@ -41,6 +42,8 @@ type Config struct {
 	// registry of pawl dev. One without a scheme uses TLS if security.protocol does.
 	Addresses  string
 	Properties security.Properties
+	// OtherPassword, if set, replaces sasl.password in a second attempt after a server has rejected the login.
+	OtherPassword string
 	// Brokers are the bootstrap brokers, to which the SASL credentials of Properties belong.
 	Brokers []string
 	// Timeout bounds each request with its retries.
@@ -77,7 +80,14 @@ func New(cfg Config) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.servers = append(c.servers, newServer(u, tlsConfig, login))
+		s := newServer(u, tlsConfig, login)
+		if usesSASL := cfg.inheritsSASL() || !cfg.hasRegistryCredentials(); usesSASL && cfg.OtherPassword != "" {
+			other := cfg
+			other.Properties = maps.Clone(cfg.Properties)
+			other.Properties["sasl.password"] = cfg.OtherPassword
+			s.otherLogin, _ = other.loginFor(u) // the same checks have passed above
+		}
+		c.servers = append(c.servers, s)
 	}
 	return c, nil
 }
