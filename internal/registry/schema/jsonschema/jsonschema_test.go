@@ -227,6 +227,8 @@ func TestValidate(t *testing.T) {
 		{`{` + draft2020 + `'prefixItems':[{'type':'null'}],'items':false}`, `[null]`, `[null,1]`, "/1"},
 		{`{` + draft2020 + `'allOf':[{'properties':{'a':true}}],'unevaluatedProperties':false}`, `{'a':1}`, `{'b':1}`, "/b"},
 		{`{'$ref':'http://json-schema.org/draft-07/schema#'}`, `{'type':'null'}`, `{'type':1}`, "/type"},
+		{`{'format':'date-time'}`, `'2026-01-02T00:00:00Z'`, `'2026-01-02T00:00:00'`, "date-time"},
+		{`{` + draft2020 + `'type':'string','format':'date-time'}`, `'2026-01-02T00:00:00'`, `1`, "want string"},
 		{`true`, `1e400`, `[1e401]`, "exponent"},
 		{`true`, `[]`, strings.Repeat("[", 101) + strings.Repeat("]", 101), "levels deep"},
 		{`true`, ` 1 `, `1 2`, "malformed"},
