@@ -55,7 +55,7 @@ func (c *patternCache) compileExtended(p *pattern) error {
 	}
 	compiled := new(extendedRegexp)
 	compiled.add(tree, false)
-	p.compiled, p.size = compiled, size
+	p.compiled, p.size = compiled, size+16*len(compiled.programs) // each program has a fixed cost too
 	return nil
 }
 
