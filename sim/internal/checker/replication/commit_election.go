@@ -142,7 +142,11 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 	}
 	*c.stats.forgone++
 	isIntact := func(node metadata.NodeID) bool { return !c.excusesFaultyDisk(node) }
-	if !leader.loss.tailLost && !newEra.quorumLostTail || slices.ContainsFunc(newEra.alternatives, isIntact) {
+	// An old copy may win or lose the comparison of unsynced logs. The model sees no lost tail while a log awaits its journal.
+	hasOldCopy := c.documentedLossAllowed && slices.ContainsFunc(c.nodes, func(n *nodeState) bool { return n.altered })
+	hasUnseenLoss := leader.node.volumeWasHidden && leader.node.dirs[leader.dir].unsyncedMayBeLost
+	isExplained := leader.loss.tailLost || newEra.quorumLostTail || hasOldCopy || hasUnseenLoss
+	if !isExplained || slices.ContainsFunc(newEra.alternatives, isIntact) {
 		c.Violate("unsynced records survive while a replica has them",
 			"%s: node %d leads epoch %d with log end %d, below the committed offset %d; tail lost in a power cut: %t; other candidates: %v",
 			p, newEra.electedLeader, newEra.firstEpoch, newEra.highWatermark, previousHighWatermark, leader.loss.tailLost, newEra.alternatives)
