@@ -234,10 +234,10 @@ func (s *sequence) changesForRestart(reg *registration, old *metadata.Broker) []
 		onlyReplica := len(originalReplicas(p)) == 1 && len(without(slices.Concat(p.ISR, p.ELR), restarted)) == 0
 		// A zero DirID means the first directory.
 		inWipedDir := wiped && s.image.AssignedDir(reg.Node, p.Topic, p.Index) == metadata.DirID{}
-		logLost := inWipedDir || (!onlyReplica && s.hasLostLog(reg, p))
 		offline := s.image.Offline(reg.Node, p) // its directory has failed; it is checked when that returns
 		isUnsynced := s.ackedWithoutSync(p, current)
 		mayLackUnsynced := !reg.cleanShutdown && !offline && (isUnsynced || s.ackedWithoutSync(p, previous))
+		logLost := inWipedDir || (!onlyReplica && s.hasLostLog(reg, p, mayLackUnsynced))
 		incomplete := logLost || mayLackUnsynced // it may lack committed records
 
 		// A partition's only replica keeps its leadership and its leader epoch if it has lost no committed
@@ -302,14 +302,16 @@ func (s *sequence) withElections(n metadata.NodeID, changes []metadata.Record) [
 }
 
 // hasLostLog reports whether the broker's log counts as lost. One that may return with its journal volume does not, if
-// the partition would otherwise need an unclean election. The broker keeps that log offline.
-func (s *sequence) hasLostLog(reg *registration, p *metadata.Partition) bool {
+// the partition would otherwise need an unclean election. The broker keeps that log offline. A log that may lack unsynced
+// records needs such an election anyway, and is no better than that of another replica that has left the ELR by crashing.
+func (s *sequence) hasLostLog(reg *registration, p *metadata.Partition, mayLackUnsynced bool) bool {
 	i := slices.IndexFunc(reg.damaged, func(d wire.DamagedLog) bool { return d.Topic == p.Topic && d.Index == p.Index })
 	if i < 0 {
 		return false
 	}
 	mayReturn := reg.damaged[i].Epoch < 0
-	return !mayReturn || p.CanSpare(reg.Node)
+	hasEqual := mayLackUnsynced && !p.Quorum.Active() && len(without(p.LastKnownELR, []metadata.NodeID{reg.Node})) > 0
+	return !mayReturn || p.CanSpare(reg.Node) || hasEqual
 }
 
 // ackedWithoutSync reports whether a power failure can lose acknowledged records of the

@@ -43,8 +43,8 @@ func (t *Table) BeginJoin(clock.Instant) {}
 // partition in which an election needs all the other eligible replicas, and so cannot pass over one that runs.
 func (t *Table) CreditWait(isAbsent func(metadata.NodeID) bool, waited time.Duration) {
 	for i, cand := range t.candidacies.pending {
-		others := slices.DeleteFunc(slices.Clone(cand.state.ELR), isAbsent)
-		if len(others) <= int(cand.state.Quorum.MaxBehind)+1 {
+		others := slices.DeleteFunc(slices.Clone(cand.state.ELR), func(n metadata.NodeID) bool { return n == t.catalog.Node.Self || isAbsent(n) })
+		if len(others) <= int(cand.state.Quorum.MaxBehind) {
 			t.candidacies.pending[i].waited += waited
 		}
 	}

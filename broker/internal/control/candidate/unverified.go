@@ -21,7 +21,10 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 		candidates = rs.reported(image, p, p.LastKnownELR)
 	}
 	trustsCandidates := wait == 0 && !unsynced // the operator's choice
-	ineligible := slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return trustsCandidates || slices.Contains(p.ELR, n) })
+	ineligible := p.Replicas // an absent ELR member that is starting gets the same time to report
+	if !unsynced {
+		ineligible = slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return trustsCandidates || slices.Contains(p.ELR, n) })
+	}
 	if len(candidates) <= int(p.Quorum.MaxBehind) || !rs.waitHasExpired(image, p, candidates, ineligible, wait, quorum) {
 		return Election{}, false
 	}
