@@ -165,12 +165,15 @@ func (r *run) facts(h *commitHistory) facts {
 		}
 	}
 	for _, c := range h.commits {
-		intact := slices.DeleteFunc(slices.Clone(c.holders), func(node metadata.NodeID) bool { return r.isDamagedSince(node, c) })
-		hasDamaged := slices.ContainsFunc(replicas, func(node metadata.NodeID) bool { return r.isDamagedSince(node, c) })
-		if !hasDamaged || r.Check.IsCommitted(h.id, c.point) {
+		if r.Check.IsCommitted(h.id, c.point) {
 			continue
 		}
-		intact = slices.DeleteFunc(intact, lostWrites)
+		f.hasLost = true
+		isDamaged := func(node metadata.NodeID) bool { return r.isDamagedSince(node, c) }
+		if !slices.ContainsFunc(replicas, isDamaged) {
+			continue
+		}
+		intact := slices.DeleteFunc(slices.DeleteFunc(slices.Clone(c.holders), isDamaged), lostWrites)
 		trustsOneLog := h.MinISR == 1 || h.Unclean
 		f.oldCopyMayLead = f.oldCopyMayLead || trustsOneLog || !slices.ContainsFunc(intact, func(node metadata.NodeID) bool { return !r.wasAway(node) })
 		f.hasWitness = f.hasWitness || len(intact) > 0 && r.wasWitnessed(c)
@@ -180,8 +183,8 @@ func (r *run) facts(h *commitHistory) facts {
 
 // judge leaves out what only the end of the run shows.
 func (r *run) judge(h *commitHistory) Judgement {
-	j := Judgement{Topic: h.Topic, Partition: h.Index, Situations: r.facts(h).situations(), Reported: h.reported}
-	j.Lost = slices.ContainsFunc(h.commits, func(c commit) bool { return !r.Check.IsCommitted(h.id, c.point) })
+	f := r.facts(h)
+	j := Judgement{Topic: h.Topic, Partition: h.Index, Situations: f.situations(), Lost: f.hasLost, Reported: h.reported}
 	candidates := r.replicas(h)
 	if !r.hadMajority {
 		candidates = r.NodeIDs()[:r.Scenario.Voters]

@@ -135,7 +135,7 @@ func (r *run) setUp() bool {
 		if p.Unsynced {
 			r.Check.AllowUnsyncedAppends(p.Partition)
 		}
-		r.LossyTopics[p.Topic] = p.Unclean
+		r.LossyTopics[p.Topic] = p.Unclean || p.Unsynced && r.Scenario != nil
 	}
 	if r.losesDisk() {
 		r.Check.AllowDocumentedLoss(r.IsSilent)

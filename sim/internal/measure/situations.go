@@ -63,6 +63,8 @@ type facts struct {
 	absent, emptied int
 	// hasCurrent says that a replica took part in the last commit, and has had no fault since.
 	hasCurrent bool
+	// hasLost says that the model has lost committed records.
+	hasLost bool
 	// lostWrites says that the topic has pawl.flush=os, and a replica has lost power.
 	lostWrites bool
 	// oldCopyMayLead says that the model has lost committed records to a damaged disk, and that the settings or the
@@ -94,7 +96,7 @@ func (f facts) situations() (all []Situation) {
 		all = append(all, OldCopyLed)
 	case f.oldCopyMayLead:
 		all = append(all, NoWitness)
-	case f.lostWrites:
+	case f.lostWrites && f.hasLost:
 		all = append(all, Unsynced)
 	case f.Unclean:
 		all = append(all, Unclean)

@@ -81,6 +81,14 @@ func TestPowerCutFailsOnAWrongOutcome(t *testing.T) {
 	}
 }
 
+func TestPowerCutThatBreaksAnotherCheckHasNotPassed(t *testing.T) {
+	r := matrix()[0].incident().NewResult(1, sim.OK, "", &sim.Measurements{Scenario: &measure.Outcome{}})
+	r.Fail(sim.Violation, "logs match", "")
+	if got := r.cellOutcome(modes()[0].name()); got != cellBadRun {
+		t.Errorf("it counts as %s", cellHeadings[got])
+	}
+}
+
 func TestUncheckedPowerCutHasNotPassed(t *testing.T) {
 	in := matrix()[0].incident()
 	r, report := in.NewResult(1, sim.OK, "", nil), NewReport("", []Incident{in})

@@ -10,19 +10,26 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
+// The checks of the verdict. Unlike those of a run, they cannot be skipped.
+const (
+	clientsResume    = "clients resume"
+	stopsAreReported = "stopped partitions are reported"
+	fitsSituation    = "recovery fits the situation"
+)
+
 // checkRecovery fails a sequence or power cut in which a partition has broken the rule of its situations, a client should have
 // resumed, or monitoring hides a stopped partition.
 func (r *Result) checkRecovery() {
 	for _, s := range slices.Backward(r.Outcome.Stalls) {
 		if s.Reason == "" {
-			r.Fail(sim.Stuck, "clients resume", fmt.Sprintf("%s is stopped %v after the last event", s.Subject, measure.ResumeWithin))
+			r.Fail(sim.Stuck, clientsResume, fmt.Sprintf("%s is stopped %v after the last event", s.Subject, measure.ResumeWithin))
 		} else if s.HiddenFrom != "" {
-			r.Fail(sim.Violation, "stopped partitions are reported", fmt.Sprintf("%s is hidden from %s", s.Subject, s.HiddenFrom))
+			r.Fail(sim.Violation, stopsAreReported, fmt.Sprintf("%s is hidden from %s", s.Subject, s.HiddenFrom))
 		}
 	}
 	for _, j := range slices.Backward(r.Outcome.Judgements) {
 		if text := j.Violation(); text != "" {
-			r.Fail(sim.Violation, "recovery fits the situation", fmt.Sprintf("%s %s (%s)", j.Name(), text, j.Describe()))
+			r.Fail(sim.Violation, fitsSituation, fmt.Sprintf("%s %s (%s)", j.Name(), text, j.Describe()))
 		}
 	}
 }
@@ -51,7 +58,7 @@ const cellLegend = "Each figure counts power cuts by the worst partition of a to
 
 func (r Result) cellOutcome(topic string) (worst cellOutcome) {
 	switch {
-	case r.Outcome == nil && r.Failed():
+	case r.Verdict != sim.OK && !slices.Contains([]string{clientsResume, stopsAreReported, fitsSituation}, r.Check):
 		return cellBadRun
 	case r.Outcome == nil:
 		return cellUnchecked
