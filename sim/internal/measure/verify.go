@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -119,9 +120,10 @@ func (r *run) mayLose(rec *offeredRecord) bool {
 // mayLoseCommitted reports whether the run has had an event that may lose committed records under its settings.
 // The replication checker verifies which records each such event may take.
 func (p partition) mayLoseCommitted(c *cluster.Cluster) bool {
-	// The fields of Check count what has happened: unclean elections, and power losses that shortened a log.
+	// The fields of Check count what has happened: unclean elections, and power losses that shortened a log. An old copy
+	// of an unsynced log is trusted like a shortened one.
 	hadUncleanElection := p.Unclean && c.Check.Unclean > 0
-	lostUnsyncedTail := p.Unsynced && c.Check.Shortened > 0
+	lostUnsyncedTail := p.Unsynced && (c.Check.Shortened > 0 || c.Scenario != nil && c.Scenario.Has(scenariofile.RestoreDisk))
 	return hadUncleanElection || lostUnsyncedTail || needsRecovery(c, p.Partition) || c.Scenario == nil && c.DataLost()
 }
 
