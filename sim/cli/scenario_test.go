@@ -121,30 +121,28 @@ events:
 }
 
 func TestScenarioReportsItsOperator(t *testing.T) {
-	// Quorum commit has an effect only on the topic three, so only its late leader sets its tail aside.
+	// Node 1 is elected for both topics, and has lost committed records only of the topic os.
 	status, out, errs := pawlsim("run", "--scenario", writeScenario(t, `
 zones: {a: [1, 2], b: [7, 8], c: [4, 9]}
 voters: [4]
 topics:
-  three: {replicas: [[7, 1, 2]]}
-  two: {replicas: [[7, 1]]}
-  isr: {replicas: [[7, 8, 1, 9]], pawl.commit: isr, min.insync.replicas: 3}
-settings: {pawl.commit: quorum, min.insync.replicas: 2}
-load: {duration: 65s, rate: 5}
+  synced: {replicas: [[7, 1]]}
+  os: {replicas: [[7, 1]], pawl.flush: os}
+settings: {min.insync.replicas: 1}
+load: {duration: 60s, rate: 5}
 events:
-  - {at: 0s, action: stop, nodes: [9]}
-  - {at: 2s, action: power-off, zone: a, for: 5s}
-  - {at: 2500ms, action: power-off, zone: b}`))
+  - {at: 2s, action: power-off, nodes: [1], for: 5s}
+  - {at: 2s, action: pause, nodes: [7]}`))
 	if status != 0 {
 		t.Fatalf("status %d: %s%s", status, out, errs)
 	}
-	for _, want := range []string{"needed an operator", "late-replica", "of two-0", "of isr-0"} {
+	for _, want := range []string{"needed an operator", "late-replica", "of os-0", "unsynced writes"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %q in:\n%s", want, out)
 		}
 	}
-	if strings.Contains(out, "diverged records of three-0") {
-		t.Errorf("quorum commit needed an operator:\n%s", out)
+	if strings.Contains(out, "diverged records of synced-0") {
+		t.Errorf("intact logs needed an operator:\n%s", out)
 	}
 }
 

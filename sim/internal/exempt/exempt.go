@@ -40,7 +40,8 @@ const (
 	// stay unavailable, but must not serve anything wrong.
 	LastCopyLost Name = "last-copy-lost"
 	// LateReplica says that a partition elected a leader without a full comparison of logs, because an eligible replica
-	// stayed away for pawl.recovery.wait.ms. An operator may have to choose between the logs.
+	// stayed away for pawl.recovery.wait.ms. An operator may have to choose between the logs, but only if the replica has
+	// saved no high watermark, or if the partition may lose committed records.
 	LateReplica Name = "late-replica"
 	// LowSpace says that a node has measured less free space than twice the disk reserve. The leaders of its partitions
 	// may then delete parts of segments, and uploaded segments early.

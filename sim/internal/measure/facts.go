@@ -160,6 +160,8 @@ func (r *run) facts(h *commitHistory) facts {
 			f.absent++
 		case r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk):
 			f.emptied++
+		case r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.UnmountJournal && isRecent(e) }):
+			f.remounted++
 		case slices.Contains(last.holders, node) && !r.hadEvent(node, isRecent):
 			f.hasCurrent = true
 		}

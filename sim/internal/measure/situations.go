@@ -61,6 +61,8 @@ type facts struct {
 	// absent counts the replicas whose node has a fault without an end, and emptied the others whose disk was replaced after
 	// the partition's last commit.
 	absent, emptied int
+	// remounted counts the others that have run without their journal volume since then, which can cost their eligibility.
+	remounted int
 	// hasCurrent says that a replica took part in the last commit, and has had no fault since.
 	hasCurrent bool
 	// hasLost says that the model has lost committed records.
@@ -77,7 +79,7 @@ type facts struct {
 // situations returns those that apply to a partition.
 func (f facts) situations() (all []Situation) {
 	// The missing replicas suffice for a commit, and no other can show that they have made none.
-	missing := f.absent + f.emptied
+	missing := f.absent + f.emptied + f.remounted
 	mayTrail := f.QuorumCommit && missing > f.Replication/2
 	lacksNewest := missing >= f.MinISR && (!f.hasCurrent || mayTrail) && !f.Unclean
 	switch {

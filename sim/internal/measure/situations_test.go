@@ -24,6 +24,8 @@ func TestSituations(t *testing.T) {
 		{"one disk is emptied", facts{TopicConfig: recommended, emptied: 1}, "ordinary"},
 		{"two replicas are absent", facts{TopicConfig: recommended, absent: 2, hasCurrent: true}, "too few replicas"},
 		{"one is absent, and one emptied", facts{TopicConfig: recommended, absent: 1, emptied: 1}, "newest log absent"},
+		{"one is absent, and one had no journal", facts{TopicConfig: recommended, absent: 1, remounted: 1}, "newest log absent"},
+		{"a late journal alone", facts{TopicConfig: minOne, remounted: 1}, "ordinary"},
 		{"a failover with a minimum of 1", facts{TopicConfig: minOne, absent: 2, hasCurrent: true}, "ordinary"},
 		{"a restart with a minimum of 1", facts{TopicConfig: minOne, absent: 1}, "newest log absent"},
 		{"an emptied disk with a minimum of 1", facts{TopicConfig: minOne, emptied: 1}, "newest log emptied"},
