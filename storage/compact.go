@@ -172,6 +172,7 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 		Dirty:         dirty,
 		Limit:         limit,
 		PurgeLimit:    min(plan.PurgeLimit, dirty),
+		Tail:          v.lastDataOffset(),
 		Now:           plan.Now,
 		Horizon:       horizon,
 		MinHorizon:    min(plan.MinDeleteHorizon, horizon),
@@ -181,6 +182,36 @@ func (cp *compactor) newPass(plan CompactionPlan) *compactionPass {
 		MaxBatchBytes: maxBatchBytes,
 	})
 	return p
+}
+
+// maxTailBatches bounds the search for a log's last data record.
+const maxTailBatches = 16
+
+// lastDataOffset returns the last offset of the last batch with data records, which only markers and empty batches follow. After
+// a read error or maxTailBatches, it returns the offset that the search has reached.
+func (s *logState) lastDataOffset() record.Offset {
+	if s.compaction.Clean > s.end {
+		// A follower is copying a compacted log. The rest arrives clean, so no pass would date a former tail.
+		return s.end
+	}
+	tail := s.end - 1
+	for range maxTailBatches {
+		previous := tail
+		if tail < s.start {
+			break
+		}
+		err := s.forEachBatch(tail, headersOnly, func(b record.Batch) (more bool, _ error) {
+			if b.Control() || b.Count() == 0 {
+				previous = b.BaseOffset() - 1
+			}
+			return false, nil
+		})
+		if err != nil || previous == tail {
+			break
+		}
+		tail = previous
+	}
+	return tail
 }
 
 // step reads up to buffersPerStep buffers of input, and sets p.progress. It stops early when an output is

@@ -208,7 +208,7 @@ func (l *keyedLog) check() (kept []keyedRecord) {
 	return kept
 }
 
-// checkConverges compacts to the end. Only live values and their files may remain.
+// checkConverges compacts to the end. Only live values, the tombstones of the last batch and their files may remain.
 func (l *keyedLog) checkConverges() {
 	l.t.Helper()
 	l.must(l.store.StopCompaction())
@@ -222,8 +222,14 @@ func (l *keyedLog) checkConverges() {
 	l.now += deleteRetentionMillis
 	l.must(l.pass())
 	seen := map[string]bool{}
-	for _, r := range l.check() {
-		if seen[r.key] || r.value == "" {
+	kept, lastBatchRecords := l.check(), 0
+	for _, b := range readBatches(l.t, l.view()) {
+		if b.Count() > 0 {
+			lastBatchRecords = int(b.Count())
+		}
+	}
+	for i, r := range kept {
+		if seen[r.key] || r.value == "" && i < len(kept)-lastBatchRecords {
 			l.t.Fatalf("obsolete record remains: %+v", r)
 		}
 		seen[r.key] = true

@@ -99,3 +99,35 @@ func TestLogRollsByTime(t *testing.T) {
 		}
 	}
 }
+
+// Earlier releases also gave the last tombstone a delete horizon.
+func TestTombstoneThatBecomesTheLastRecordLosesItsHorizon(t *testing.T) {
+	l := newKeyedLog(t, 1)
+	tombstone := record.NewBuilder().Append(l.now, []byte("deleted"), nil).Build(record.Options{})
+	tombstone.Assign(l.view().End(), l.epoch)
+	l.must(l.store.Commit([]storage.Write{{Log: l.id, Batches: []record.Batch{tombstone}, AppendTime: record.NoTimestamp, Now: l.now}})[0].Err)
+	l.history = append(l.history, keyedRecord{})
+	l.must(l.roll())
+	l.append(1)
+	l.must(l.pass())
+	_, err := l.store.Truncate(l.id, tombstone.NextOffset())
+	l.must(err)
+	lastBatch := func() record.Batch {
+		batches := readBatches(t, l.view())
+		return batches[len(batches)-1]
+	}
+	if !lastBatch().DeleteHorizon() {
+		t.Fatal("the tombstone got no horizon while a record followed it")
+	}
+
+	l.now += deleteRetentionMillis
+	l.must(l.pass())
+	if b := lastBatch(); b.Count() != 1 {
+		t.Fatal("the tombstone has expired")
+	}
+	for s := range l.view().Segments() {
+		if s.DeleteHorizon != 0 {
+			t.Errorf("compaction is still due for %+v", s)
+		}
+	}
+}

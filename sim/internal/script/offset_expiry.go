@@ -43,7 +43,7 @@ func expireOffsets(e *env) {
 	after(1, -1)
 	if e.oneIn(2) {
 		after(-1, -1)
-		e.RunFor(35 * time.Second) // compaction removes the tombstones that end the log
+		e.RunFor(35 * time.Second) // compaction removes the offsets and their tombstones
 		e.restart(1)
 		e.awaitCoordinators()
 	} else {

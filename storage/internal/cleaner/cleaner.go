@@ -9,6 +9,10 @@
 // clears the transactional flag of committed ones. Their markers then mean nothing to
 // a new reader, and expire like tombstones.
 //
+// The tombstones and markers that end the log do not expire, because some clients
+// restore a table by reading until they receive the last offset. Kafka keeps them
+// by never compacting an idle active segment.
+//
 // Sources: KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534 (delete horizon).
 package cleaner
 
@@ -30,6 +34,9 @@ type Options struct {
 	// PurgeLimit is the offset below which expired tombstones are removed. It is
 	// at most Dirty, so that a tombstone outlives the records it supersedes.
 	PurgeLimit record.Offset
+	// Tail is an offset near the log end. The batches from the one that holds it on have no
+	// delete horizon, and lose one that they had. A pass dates them once the log has grown.
+	Tail record.Offset
 	// Now is compared with delete horizons. Horizon is given to tombstones that
 	// have none yet.
 	Now, Horizon record.Timestamp
@@ -206,9 +213,10 @@ func (c *Cleaner) filterMarker(b record.Batch) (record.Batch, error) {
 }
 
 // tombstonesExpired reports whether the tombstones of b may be removed: its delete horizon has passed, and it is
-// below PurgeLimit.
+// below PurgeLimit and Tail.
 func (c *Cleaner) tombstonesExpired(b record.Batch) bool {
-	return b.DeleteHorizon() && max(b.BaseTimestamp(), c.opts.MinHorizon) <= c.opts.Now && b.NextOffset() <= c.opts.PurgeLimit
+	isPurgeable := b.NextOffset() <= min(c.opts.PurgeLimit, c.opts.Tail)
+	return isPurgeable && b.DeleteHorizon() && max(b.BaseTimestamp(), c.opts.MinHorizon) <= c.opts.Now
 }
 
 // withoutRecords returns what remains of a batch that has lost all its records: a header without records if
@@ -266,7 +274,7 @@ func (c *Cleaner) lookUpPending() {
 }
 
 // rewrite applies the actions to b. A batch that keeps a tombstone keeps its delete horizon, or gets
-// one. It returns b itself if nothing changes.
+// one, unless it is in the tail. It returns b itself if nothing changes.
 func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) {
 	horizon := record.NoTimestamp
 	// The greatest action is remove only if no record stays, and keepTombstone if any tombstone does. A
@@ -276,6 +284,7 @@ func (c *Cleaner) rewrite(b record.Batch, payload []byte) (record.Batch, error) 
 	switch {
 	case strongest == remove:
 		return c.withoutRecords(b)
+	case b.NextOffset() > c.opts.Tail: // an expired horizon would make compaction due again and again
 	case strongest == keepTombstone && b.DeleteHorizon():
 		horizon = max(b.BaseTimestamp(), c.opts.MinHorizon)
 	case strongest == keepTombstone && b.NextOffset() <= c.end:

@@ -291,6 +291,9 @@ func (c *Cleaner) scan(at local.Moment, out *local.Out) {
 // forced to start over again and again.
 func (c *Cleaner) purgeLimit(p *local.Partition) record.Offset {
 	limit := p.Replica.HighWatermark()
+	if limit < p.View.End() {
+		limit-- // a truncation may leave the last committed record at the log end, where it must stay
+	}
 	p.Replica.EachFollower(func(l replica.FollowerStatus) {
 		if b := c.BrokerOf(p, l.Node); b != nil && b.Active && !b.DiskFull {
 			limit = min(limit, l.Durable)

@@ -202,7 +202,7 @@ func (l *Log) checkRemovals(stored *StoredBatch) *Failure {
 }
 
 // checkRemoval checks that compaction was allowed to remove r, and counts the removal. The record must be
-// committed, older than the compaction lag, and not in an open transaction. It may then be removed if it
+// committed, older than the compaction lag, not in an open transaction, and not the last. It may then be removed if it
 // has no key, is aborted, is a transaction marker or is superseded.
 //
 // Any other record is the latest of its key, and may be removed only if it is a tombstone. That must have
@@ -220,6 +220,8 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		return fail(CheckLag, "a young record is gone: offset %d is %d ms old, the lag is %d ms", r.Offset, now-r.Timestamp, p.lagMillis)
 	case r.State == Open:
 		return fail(CheckOutcome, "a record of an open transaction is gone: offset %d", r.Offset)
+	case r.Key != nil && l.isLast(r):
+		return fail(CheckLastRecord, "the last record of the log is gone: offset %d", r.Offset)
 	case r.Key == nil, r.State == Aborted, r.State == Marker: // these may always be removed
 	case l.isSuperseded(r):
 		l.Superseded++
@@ -232,6 +234,11 @@ func (l *Log) checkRemoval(r *Record) *Failure {
 		l.Purged++
 	}
 	return nil
+}
+
+// isLast reports whether r has the greatest committed offset.
+func (l *Log) isLast(r *Record) bool {
+	return r.commitIndex == len(l.committed) && r.Offset+1 >= l.sparseEnd && !l.Diverged
 }
 
 // checkHorizon records the delete horizon (KIP-534) of the tombstones in a batch, which is the time from

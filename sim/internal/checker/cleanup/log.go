@@ -25,6 +25,7 @@ const (
 	CheckPolicy       = "only compacted topics are compacted"
 	CheckLag          = "records stay for the minimum compaction lag"
 	CheckTombstone    = "tombstones stay for their retention"
+	CheckLastRecord   = "compaction keeps the last record of a log"
 	CheckResurrection = "a deleted key stays deleted"
 	CheckClean        = "the clean part of a log has no duplicates"
 	CheckRetention    = "nothing expires early"

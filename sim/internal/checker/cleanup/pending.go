@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // The functions in this file describe what cleanup must still do to an idle log,
@@ -49,13 +50,19 @@ func PendingByRatio(view storage.View, config metadata.TopicConfig) string {
 }
 
 // PendingCompaction describes a superseded record or a tombstone that remains. It is for logs
-// with max.compaction.lag.ms, which must end up fully compacted.
+// with max.compaction.lag.ms, which must end up fully compacted, apart from the tombstones of the last batch with data.
 func (replica *Replica) PendingCompaction() string {
 	if duplicate := replica.findDuplicateKey(math.MaxInt64); duplicate != "" {
 		return "a superseded record remains: " + duplicate
 	}
+	var lastData record.Offset
+	for _, b := range replica.Batches {
+		if len(b.present) > 0 && b.present[0].State != Marker {
+			lastData = b.base
+		}
+	}
 	for r := range replica.records() {
-		if r.Value == nil {
+		if r.Value == nil && r.Offset < lastData {
 			return fmt.Sprintf("a tombstone remains: %q at offset %d", r.Key, r.Offset)
 		}
 	}

@@ -26,7 +26,7 @@ type compactedLog struct {
 // writeCompactedLog fills a topic so that, for each codec, compaction leaves
 // batches without their first and last records, a long run of removed batches, a
 // tombstone, and a producer's last batches empty. If purge is set the tombstones
-// expire at once, and the log then ends with removed offsets.
+// expire at once, except the one that ends the log.
 func writeCompactedLog(t *testing.T, addr, topic string, purge bool, compression ...kgo.CompressionCodec) compactedLog {
 	t.Helper()
 	configs := map[string]*string{
@@ -61,7 +61,9 @@ func writeCompactedLog(t *testing.T, addr, topic string, purge bool, compression
 	for _, r := range w.written {
 		latest[string(r.Key)] = r
 	}
-	log.survivors = slices.DeleteFunc(w.written, func(r *kgo.Record) bool { return latest[string(r.Key)] != r || purge && r.Value == nil })
+	log.survivors = slices.DeleteFunc(w.written, func(r *kgo.Record) bool {
+		return latest[string(r.Key)] != r || purge && r.Value == nil && r != latest["last"]
+	})
 	testcluster.Await(t, func() error { return log.compacted(t, addr) })
 	return log
 }
