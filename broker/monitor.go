@@ -50,6 +50,7 @@ func (n *Node) startMonitor(clean bool) {
 	}
 	if cfg.Enabled && cfg.Interval > 0 {
 		n.monitor = monitor.New(cfg, clean, n.env.Clock.Now(), int64(n.env.Clock.Wall()))
+		n.partitionTable.SetLastPositions(n.monitor.LastPosition)
 		n.reportDegradation() // a restart must not end a demotion
 	}
 }

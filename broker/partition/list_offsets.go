@@ -18,7 +18,6 @@ package partition
 // (KIP-405), v9 timestamp -5 (KIP-1005), v10 a timeout, and v11 timestamp -6 (KIP-1023).
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -45,9 +44,6 @@ const (
 	latestTieredTimestamp          = -5
 	earliestPendingUploadTimestamp = -6
 )
-
-// maxListedConsumers bounds the work for the grouplag.Tag fields of one request.
-const maxListedConsumers = 100_000
 
 // supportsTimestamp reports whether a request of the version may have the timestamp.
 func supportsTimestamp(version int16, timestamp int64) bool {
@@ -76,6 +72,7 @@ type listOffsetsHandler struct {
 	confirmer     *confirmer
 	remoteLookups *remoteLookups
 	repairer      *repair.Repairer
+	lastPosition  func(grouplag.Group, string, int32) int64 // nil without a monitor
 }
 
 // pendingListOffsets is a pending ListOffsets request.
@@ -181,15 +178,7 @@ func (h *listOffsetsHandler) resolvePartition(
 	if !h.confirmer.confirmedSince(p, list.arrived) {
 		return errNoLease
 	}
-	if consumers, ok := wire.GetTagBytes(&requested.UnknownTags, grouplag.Tag); ok {
-		var offsets []byte
-		for ; len(consumers) >= 8 && list.consumers < maxListedConsumers; consumers = consumers[8:] {
-			offset := h.table.FetchOffset(binary.BigEndian.Uint64(consumers), p.LogID())
-			offsets = binary.BigEndian.AppendUint64(offsets, uint64(offset))
-			list.consumers++
-		}
-		entry.UnknownTags.Set(grouplag.Tag, offsets)
-	}
+	h.listPositions(list, p, &requested.UnknownTags, &entry.UnknownTags)
 
 	// Only records below end count. A new leader's end may be too low until its high watermark covers the
 	// earlier leader epochs.

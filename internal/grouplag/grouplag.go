@@ -1,7 +1,8 @@
 // Package grouplag defines the lag of a group, for the commands, the console, the metrics and the alerts.
 //
 // A group's position in a partition is its committed offset. Without one, it is the fetch offset of the assigned
-// member, which the partition's leader knows. A partition without a position counts in no total.
+// member, which the partition's leader knows. If that is unknown too, and the group commits elsewhere in the topic, it is
+// the last position that the leader's monitor has seen. A partition without a position counts in no total.
 package grouplag
 
 import (
@@ -12,9 +13,30 @@ import (
 // Unknown stands for a missing commit or fetch offset.
 const Unknown = -1
 
-// Tag is a tagged field of a partition in ListOffsets. A request lists Consumers, and the response has their fetch
-// offsets in the same order. Each value has 8 bytes, big-endian.
-const Tag = 10250
+// The tagged fields of a partition in ListOffsets. Each value in them has 8 bytes, big-endian.
+const (
+	// Tag lists the Consumers of Readers in a request, and their positions in the response, in the same order.
+	Tag = 10250
+	// GroupsTag lists the Groups of those Readers. Pawl up to 0.9.0 neither sends nor reads it.
+	GroupsTag = 10251
+)
+
+// A Reader is a group that has no commit in a partition, with the member that is assigned to it, if any.
+type Reader struct {
+	Group    Group
+	Consumer Consumer
+}
+
+// A Group is a hash of a group id. Nodes and commands exchange these values, so the hash must not change.
+type Group uint64
+
+// GroupOf has the same result for an id as for what remains of it in a health report.
+func GroupOf(id string) Group {
+	const maxIDBytes = 255
+	h := fnv.New64a()
+	h.Write([]byte(strings.ToValidUTF8(id[:min(len(id), maxIDBytes)], "?")))
+	return Group(h.Sum64())
+}
 
 // Records divides the offsets from a position up to the high watermark into those that the log still has, and
 // those that were deleted first. The lag is Unknown if the position is, unless the log is empty.

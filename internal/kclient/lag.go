@@ -23,8 +23,8 @@ type Position struct {
 	// OffsetErr is why Committed is unknown, and LogErr why an end of the log is.
 	OffsetErr, LogErr error
 
-	consumer   grouplag.Consumer // the assigned member
-	noPosition bool              // Lag is unknown only because there is neither a commit nor a fetch offset
+	reader     grouplag.Reader
+	noPosition bool // Lag is unknown only because there is no commit, and the leader knows no position
 }
 
 // LoadOffsets sets the Offsets of groups, with the names of their topics.
@@ -77,20 +77,20 @@ func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group)
 	}
 	topics, _ := c.Topics(names...) // after an error, a topic has no partitions
 	var partitions []TopicPartition
-	uncommitted := map[TopicPartition][]grouplag.Consumer{}
+	uncommitted := map[TopicPartition][]grouplag.Reader{}
 	for _, g := range groups {
 		g.Positions = slices.DeleteFunc(g.newPositions(topics), func(p *Position) bool { return !include(p.Route.TopicPartition) })
 		for _, p := range g.Positions {
 			tp := p.Route.TopicPartition
 			partitions = append(partitions, tp)
-			if p.Committed < 0 && p.consumer != 0 {
-				uncommitted[tp] = append(uncommitted[tp], p.consumer)
+			if p.Committed < 0 {
+				uncommitted[tp] = append(uncommitted[tp], p.reader)
 			}
 		}
 	}
 	routes := c.Routes(partitions...)
 	starts, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Earliest}) // each result has its error
-	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest, Consumers: uncommitted})
+	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest, Readers: uncommitted})
 	i := 0
 	for _, g := range groups {
 		for _, p := range g.Positions {
@@ -116,9 +116,10 @@ func (g *Group) committedTopics() (names []string) {
 // newPositions returns what the coordinator knows of the group's positions. topics includes its committedTopics.
 func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 	byPartition := map[TopicPartition]*Position{}
+	unassigned := grouplag.Reader{Group: grouplag.GroupOf(g.ID)}
 	at := func(tp TopicPartition) *Position {
 		if byPartition[tp] == nil {
-			byPartition[tp] = &Position{Route: Route{TopicPartition: tp}, Committed: -1, Lag: -1}
+			byPartition[tp] = &Position{Route: Route{TopicPartition: tp}, Committed: -1, Lag: -1, reader: unassigned}
 			positions = append(positions, byPartition[tp])
 		}
 		return byPartition[tp]
@@ -135,7 +136,7 @@ func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
 		for _, tp := range m.Assignment {
 			p := at(tp)
 			p.Members = append(p.Members, m.ID)
-			p.consumer = grouplag.ConsumerOf(m.ClientID, m.Host)
+			p.reader.Consumer = grouplag.ConsumerOf(m.ClientID, m.Host)
 		}
 	}
 	for _, o := range g.Offsets.Offsets {
@@ -156,7 +157,7 @@ func (p *Position) measure(groupType string, logStart int64, fetched FetchOffset
 	p.HasRecords = logStart < p.End
 	switch {
 	case groupType != Share && p.Committed < 0:
-		p.Lag, _ = grouplag.Records(fetched.Of(p.consumer), logStart, p.End)
+		p.Lag, _ = grouplag.Records(fetched.Of(p.reader), logStart, p.End)
 		p.noPosition = p.Lag < 0
 	case groupType != Share:
 		p.Lag, p.Lost = grouplag.Records(p.Committed, logStart, p.End)

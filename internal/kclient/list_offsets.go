@@ -31,8 +31,8 @@ const (
 type OffsetQuery struct {
 	Timestamp     int64
 	Isolation     Isolation
-	TimeoutMillis int32                                  // on the broker; 0 for the protocol's default
-	Consumers     map[TopicPartition][]grouplag.Consumer // those whose fetch offsets are wanted
+	TimeoutMillis int32                                // on the broker; 0 for the protocol's default
+	Readers       map[TopicPartition][]grouplag.Reader // those whose positions are wanted
 }
 
 // ListedOffset is the result of an OffsetQuery in one partition.
@@ -44,23 +44,33 @@ type ListedOffset struct {
 	Fetched     FetchOffsets
 }
 
-// FetchOffsets says how far consumers have read a partition.
-type FetchOffsets map[grouplag.Consumer]int64
+// FetchOffsets says how far groups without a commit have read a partition.
+type FetchOffsets map[grouplag.Reader]int64
 
-// Of returns grouplag.Unknown if the leader has not reported on the consumer, as Kafka and pawl up to 0.8.0 never do.
-func (f FetchOffsets) Of(c grouplag.Consumer) int64 {
-	if offset, ok := f[c]; ok {
+// Of returns grouplag.Unknown if the leader has not reported on the reader, as Kafka and pawl up to 0.8.0 never do.
+func (f FetchOffsets) Of(r grouplag.Reader) int64 {
+	if offset, ok := f[r]; ok {
 		return offset
 	}
 	return grouplag.Unknown
 }
 
-func readFetchOffsets(tags *kmsg.Tags, consumers []grouplag.Consumer) (offsets FetchOffsets) {
+func writeReaders(tags *kmsg.Tags, readers []grouplag.Reader) {
+	var consumers, groups []byte
+	for _, r := range readers {
+		consumers = binary.BigEndian.AppendUint64(consumers, uint64(r.Consumer))
+		groups = binary.BigEndian.AppendUint64(groups, uint64(r.Group))
+	}
+	tags.Set(grouplag.Tag, consumers)
+	tags.Set(grouplag.GroupsTag, groups)
+}
+
+func readFetchOffsets(tags *kmsg.Tags, readers []grouplag.Reader) (offsets FetchOffsets) {
 	tags.Each(func(key uint32, value []byte) {
 		if key == grouplag.Tag {
 			offsets = FetchOffsets{}
-			for i := range min(len(consumers), len(value)/8) {
-				offsets[consumers[i]] = int64(binary.BigEndian.Uint64(value[8*i:]))
+			for i := range min(len(readers), len(value)/8) {
+				offsets[readers[i]] = int64(binary.BigEndian.Uint64(value[8*i:]))
 			}
 		}
 	})
@@ -109,9 +119,8 @@ func (c *Client) listAtLeader(routes []Route, query OffsetQuery) (map[TopicParti
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic[0].Topic}
 		for _, r := range topic {
 			p := kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: query.Timestamp}
-			if consumers := query.Consumers[r.TopicPartition]; len(consumers) > 0 {
-				value, _ := binary.Append(nil, binary.BigEndian, consumers) // integers always encode
-				p.UnknownTags.Set(grouplag.Tag, value)
+			if readers := query.Readers[r.TopicPartition]; len(readers) > 0 {
+				writeReaders(&p.UnknownTags, readers)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}
@@ -124,7 +133,7 @@ func (c *Client) listAtLeader(routes []Route, query OffsetQuery) (map[TopicParti
 	listed := map[TopicPartition]ListedOffset{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			fetched := readFetchOffsets(&p.UnknownTags, query.Consumers[TopicPartition{t.Topic, p.Partition}])
+			fetched := readFetchOffsets(&p.UnknownTags, query.Readers[TopicPartition{t.Topic, p.Partition}])
 			o := ListedOffset{p.Offset, p.Timestamp, p.LeaderEpoch, kerr.ErrorForCode(p.ErrorCode), fetched}
 			if o.Err != nil {
 				o.Offset = -1

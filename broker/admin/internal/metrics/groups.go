@@ -101,7 +101,7 @@ func writeProgress(w *writer, byPartition, byTopic, byGroup rows[progress]) {
 	for _, r := range []*rows[progress]{&byPartition, &byTopic, &byGroup} {
 		*r = slices.DeleteFunc(*r, func(p row[progress]) bool { return p.item.unknown || p.item.noPosition })
 	}
-	byPartition.write(w.gauge("kafka_consumergroup_lag", "Records in the log from the committed offset on, or else from the member's fetch offset."), records)
+	byPartition.write(w.gauge("kafka_consumergroup_lag", "Records in the log from the committed offset on, or else from the group's last known position."), records)
 	byTopic.write(w.gauge("kafka_consumergroup_lag_sum", "Lag of a group in a topic, in records."), records)
 	byTopic.write(w.gauge("pawl_consumergroup_topic_lag_seconds", "Estimated age of a group's oldest unconsumed record in a topic."), seconds)
 	byGroup.write(w.gauge("pawl_consumergroup_lag_records", "Lag of a group in all topics."), records)

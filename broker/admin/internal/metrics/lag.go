@@ -23,7 +23,7 @@ const (
 type lag struct {
 	records, ageMillis int64 // ageMillis is the estimated age of the oldest unconsumed record
 	unknown            bool  // the log's bounds are not known
-	noPosition         bool  // there is neither a commit nor a fetch offset
+	noPosition         bool  // there is no commit, and the leader knows no position
 }
 
 type partitionID struct {
@@ -31,8 +31,8 @@ type partitionID struct {
 	index int32
 }
 
-// consumedPartitions has the partitions that groups read, each with its consumers that have not committed.
-type consumedPartitions map[partitionID][]grouplag.Consumer
+// consumedPartitions has the partitions that groups read, each with the groups that have not committed in it.
+type consumedPartitions map[partitionID][]grouplag.Reader
 
 // bounds are a log's start offset and high watermark, with the fetch offsets of the same moment.
 type bounds struct {
@@ -65,7 +65,7 @@ type lagTracker struct {
 type position struct {
 	partition partitionID
 	offset    int64
-	consumer  grouplag.Consumer // whose fetch offset counts if there is no commit
+	reader    grouplag.Reader // whose position at the leader counts if there is no commit
 }
 
 // measure returns the lag of each offset of each group: result[i][j] belongs to groups[i].Offsets[j]. It
@@ -77,12 +77,13 @@ func (t *lagTracker) measure(ctx context.Context, groups []telemetry.Group, nowM
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			id := partitionID{logs.topicID(o.Topic), o.Partition}
-			consumer, consumers := grouplag.Consumer(o.Consumer), consumed[id]
-			positions = append(positions, position{id, o.Offset, consumer})
-			if consumer != 0 {
-				consumers = append(consumers, consumer)
+			p, readers := position{partition: id, offset: o.Offset}, consumed[id]
+			if o.Offset < 0 {
+				p.reader = grouplag.Reader{Group: grouplag.GroupOf(g.ID), Consumer: grouplag.Consumer(o.Consumer)}
+				readers = append(readers, p.reader)
 			}
-			consumed[id] = consumers
+			positions = append(positions, p)
+			consumed[id] = readers
 		}
 	}
 
@@ -137,7 +138,7 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]bounds)
 			continue
 		}
 		if p.offset < 0 {
-			p.offset = log.fetched.Of(p.consumer)
+			p.offset = log.fetched.Of(p.reader)
 		}
 		records, _ := grouplag.Records(p.offset, log.start, log.end)
 		if records < 0 {

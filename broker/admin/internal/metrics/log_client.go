@@ -63,12 +63,12 @@ func (c *logClient) bounds(ctx context.Context, wanted consumedPartitions) map[p
 		}
 	}
 	var routes []kclient.Route
-	latest := kclient.OffsetQuery{Timestamp: kclient.Latest, Consumers: map[kclient.TopicPartition][]grouplag.Consumer{}}
-	for id, consumers := range wanted {
-		if _, local := ends[id]; !local || len(consumers) > 0 {
+	latest := kclient.OffsetQuery{Timestamp: kclient.Latest, Readers: map[kclient.TopicPartition][]grouplag.Reader{}}
+	for id, readers := range wanted {
+		if _, local := ends[id]; !local || len(readers) > 0 {
 			route := routing.ByID(c.sample.Image, id.topic, id.index)
 			routes = append(routes, route)
-			latest.Consumers[route.TopicPartition] = consumers
+			latest.Readers[route.TopicPartition] = readers
 		}
 	}
 	if len(routes) == 0 || c.connect() != nil {

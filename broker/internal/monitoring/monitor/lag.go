@@ -23,8 +23,9 @@ const maxCommitsPerLeader = 10_000
 const firstFetchIntervals = 6
 
 type groupPartition struct {
-	group, topic string
-	index        int32
+	group grouplag.Group
+	topic string
+	index int32
 }
 
 // groupCommits has a group's committed offsets in a topic. The coordinator sends them to
@@ -115,6 +116,7 @@ func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, thresh
 		var worst *telemetry.Partition
 		var total int64
 		maxLag := threshold
+		group := grouplag.GroupOf(c.Group)
 		for i, index := range c.Partitions {
 			pos, ok := slices.BinarySearchFunc(s.Partitions, index, func(p telemetry.Partition, index int32) int {
 				return cmp.Or(cmp.Compare(p.Topic, c.Topic), cmp.Compare(p.Index, index))
@@ -123,22 +125,22 @@ func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, thresh
 				continue
 			}
 			p := &s.Partitions[pos]
-			lag, _ := grouplag.Records(c.positions[i], p.LogStart, c.ends[i])
-			total += max(lag, 0)
-			key := groupPartition{c.Group, c.Topic, index}
+			key, position := groupPartition{group, c.Topic, index}, c.positions[i]
 			// A group that commits what it reads has read nothing beyond its last known position.
 			if c.Offsets[i] < 0 && c.HasCommitted {
 				from, ok := wasUnreadFrom[key]
-				if c.positions[i] > 0 {
-					from = c.positions[i]
+				if position > 0 {
+					from = position
 				} else if !ok {
 					from = c.ends[i]
 				}
 				m.unreadFrom[key] = from
-				if c.positions[i] < 0 {
-					lag, _ = grouplag.Records(from, p.LogStart, c.ends[i])
+				if position < 0 {
+					position = from
 				}
 			}
+			lag, _ := grouplag.Records(position, p.LogStart, c.ends[i])
+			total += max(lag, 0)
 			if hasNotFetched := c.Offsets[i] < 0 && c.positions[i] == 0; hasNotFetched {
 				m.firstFetchDue[key] = cmp.Or(wasDue[key], m.lastTick.Add(firstFetchIntervals*m.cfg.Interval))
 				if m.lastTick < m.firstFetchDue[key] {
@@ -155,6 +157,15 @@ func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, thresh
 		}
 	}
 	return lags, problems
+}
+
+// LastPosition returns the offset from which the alert counts a group's lag in a partition that this node leads, if the
+// group has neither a commit nor a fetch offset there. It is grouplag.Unknown if the alert counts nothing.
+func (m *Monitor) LastPosition(group grouplag.Group, topic string, index int32) int64 {
+	if from, ok := m.unreadFrom[groupPartition{group, topic, index}]; ok {
+		return from
+	}
+	return grouplag.Unknown
 }
 
 // lagProblem describes a group's lag in one partition.

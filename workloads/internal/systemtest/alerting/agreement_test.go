@@ -3,6 +3,7 @@ package alerting
 // These tests compare the numbers of the commands, the alerts, the metrics and the console with each other and with a model.
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -133,6 +134,53 @@ func TestGeneratedGroupsHaveOneLag(t *testing.T) {
 		}
 	}
 	testcluster.Await(t, func() error { return c.compareLags(lags, fires, total) })
+}
+
+// A group has committed in partition 0 and stopped, without having read a record in the others.
+func TestStoppedGroupHasOneLagWhereItHasNoCommit(t *testing.T) {
+	t.Parallel()
+	const partitions, threshold = 4, 12
+	c := newCluster(t, testcluster.Build(t, "."), 3, fmt.Sprintf("pawl.alert.rules=*.for=0s,*.keep=0s,consumer-lag.threshold=%d", threshold))
+	c.Start()
+	c.CreateTopic("t", partitions)
+	client := c.Client()
+	produce := func(partition int32, count int) {
+		var records []*kgo.Record
+		for range count {
+			records = append(records, &kgo.Record{Topic: "t", Partition: partition})
+		}
+		c.must(client.ProduceSync(t.Context(), records...).FirstErr())
+	}
+	produce(1, 10_000) // its consumer started after these
+	commits := kadm.Offsets{}
+	commits.AddOffset("t", 0, 0, -1)
+	c.must(kadm.NewClient(client).CommitAllOffsets(t.Context(), "g", commits))
+	c.join(c.Client(), "g", stopped, nil)
+
+	// A leader counts from the moment at which it learns of the group, so write until each has counted enough.
+	var written int64
+	testcluster.Await(t, func() error {
+		text, err := c.Run("group", "describe", "g", "--json")
+		described := decode[struct {
+			Lag        int64
+			Incomplete bool `json:"lag_incomplete"`
+			Partitions []struct{ Lag int64 }
+		}](text)
+		if err != nil || len(described.Partitions) != partitions {
+			return fmt.Errorf("want %d partitions: %v\n%s", partitions, err, text)
+		}
+		if described.Lag > written || !described.Incomplete {
+			t.Fatalf("want a lower bound within the %d records that have arrived since the group stopped:\n%s", written, text)
+		}
+		for p := int32(1); p < partitions; p++ {
+			if lag := described.Partitions[p].Lag; lag <= threshold {
+				produce(p, threshold+1)
+				written += threshold + 1
+				err = fmt.Errorf("the lag in partition %d is %d, want more than %d", p, lag, threshold)
+			}
+		}
+		return cmp.Or(err, c.compareLags(map[string]int64{"g": described.Lag}, map[string]bool{"g": true}, described.Lag))
+	})
 }
 
 // fetch sends one Fetch for a partition of the topic t to its leader.
