@@ -33,14 +33,16 @@ HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -coun
 test-helm: $(HELM) ## lint and render the Helm chart (needs the git history; installs Helm unless HELM names it)
 	@$(call again,$(HELM_TEST) -run ^TestChart)
 
+HELM3 ?= bin/helm3/bin/helm
 RELEASED_PAWL ?= bin/pawl-0.8.0
 IN_KUBERNETES = PAWL=$(abspath $(or $(PAWL),bin/pawl)) KUBE_BIN=$(abspath $(KUBE_BIN)) CONTAINERD_ROOT=$(CURDIR)/bin/containerd $(CURDIR)/.ci/with-kubernetes
 
 kubernetes-tools: podman $(if $(PAWL),,bin/pawl) $(KUBE_BIN)/kubelet bin/containerd
 	@$(call apt-install,busybox-static python3)
 
-test-kubernetes: kubernetes-tools $(HELM) $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
-	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env RELEASED_PAWL=$(abspath $(RELEASED_PAWL)) $(IN_KUBERNETES)" -run ^TestKubernetes $(KUBERNETES)
+test-kubernetes: kubernetes-tools $(HELM) $(HELM3) bin/helmlibrary $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
+	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env RELEASED_PAWL=$(abspath $(RELEASED_PAWL)) $(IN_KUBERNETES)" -run ^TestKubernetes \
+		-helm3 $(abspath $(HELM3)) -helm-library $(CURDIR)/bin/helmlibrary $(KUBERNETES)
 
 kubernetes-shell: kubernetes-tools $(HELM) ## open a shell in such a Kubernetes, which ends with it (PAWL=binary; COMMAND replaces the shell)
 	@PATH="$(abspath $(dir $(HELM))):$$PATH" $(IN_KUBERNETES) $(or $(COMMAND),bash)

@@ -28,6 +28,17 @@ else
 	GOBIN=$(CURDIR)/$(@D) $(GO) install helm.sh/helm/v4/cmd/helm@v4.2.0
 endif
 
+bin/helm3/bin/helm:
+ifneq ($(shell command -v micromamba),)
+	micromamba create --yes --quiet --prefix $(CURDIR)/bin/helm3 --override-channels --channel conda-forge kubernetes-helm=3.19.0
+else
+	GOBIN=$(CURDIR)/$(@D) $(GO) install helm.sh/helm/v3/cmd/helm@v3.19.0
+endif
+
+HELM_LIBRARY = workloads/internal/systemtest/packaging/testdata/helmlibrary
+bin/helmlibrary: $(wildcard $(HELM_LIBRARY)/*)
+	GOWORK=off $(GO) -C $(HELM_LIBRARY) build -o $(CURDIR)/$@
+
 bin/kubernetes/bin/kubelet:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or set KUBE_BIN to a directory with etcd, CoreDNS, kubectl, the kubelet and Kubernetes' servers" >&2; exit 1; }
 	micromamba create --yes --quiet --prefix $(CURDIR)/bin/kubernetes --override-channels --channel conda-forge kubernetes-server=1.34.3 \

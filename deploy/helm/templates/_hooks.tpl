@@ -18,15 +18,26 @@ rollout: "{{ if ne .Values.updateStrategy "OnDelete" }}{{ include "pawl.rollout"
 externalPort: {{ if .Values.external.domain }}{{ .Values.external.firstNodePort | default 9094 }}{{ else }}0{{ end }}
 {{- end }}
 
+{{/*
+A Job or a pod is immutable, so kubectl apply needs another name for other values. The test's pod stays after it has succeeded,
+because Helm before 4.1 would delete it before reading its log. Upgrades share one name for it, so that such pods do not pile up.
+
+No hook has helm.sh/hook-output-log-policy, which crashes programs that give Helm's library no writer for logs, such as Flux.
+*/}}
 {{- define "pawl.hookMetadata" -}}
-# A Job is immutable, so kubectl apply needs another name for other values.
-name: {{ include "pawl.name" .root }}-{{ .step }}-{{ list .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 }}
+{{- $isTest := eq .step "test" }}
+{{- $hash := list .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 -}}
+name: {{ include "pawl.name" .root }}-{{ .step }}{{ if not (and $isTest .root.Release.IsUpgrade) }}-{{ $hash }}{{ end }}
 labels: {pawl/job-of: {{ include "pawl.name" .root }}}
 annotations:
   helm.sh/hook: {{ .events }}
   helm.sh/hook-weight: "{{ .weight }}"
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  helm.sh/hook-output-log-policy: hook-failed,hook-succeeded
+  helm.sh/hook-delete-policy: before-hook-creation{{ if not $isTest }},hook-succeeded{{ end }}
+{{- end }}
+
+{{/* The deadline of a step's Job in seconds, or 0. A drain takes as long as its data needs. */}}
+{{- define "pawl.jobSeconds" -}}
+{{- if eq .step "scale" }}3600{{ else if eq .step "drain" }}0{{ else }}{{ int (include "pawl.hooks" .root | fromJson).timeoutSeconds }}{{ end }}
 {{- end }}
 
 {{/* A hook. Takes root, step, events and weight. */}}
@@ -39,10 +50,8 @@ spec:
   backoffLimit: 0
   podFailurePolicy:
     rules: [{action: Ignore, onPodConditions: [{type: DisruptionTarget, status: "True"}]}]
-  {{- if eq .step "scale" }}
-  activeDeadlineSeconds: 3600
-  {{- else if ne .step "drain" }}
-  activeDeadlineSeconds: {{ int (include "pawl.hooks" .root | fromJson).timeoutSeconds }}
+  {{- with include "pawl.jobSeconds" . | int }}
+  activeDeadlineSeconds: {{ . }}
   {{- end }}
   ttlSecondsAfterFinished: 3600
   template: {{- include "pawl.hookPod" . | trim | nindent 4 }}
@@ -100,7 +109,7 @@ spec:
 {{- end }}
 
 {{- $release := merge (include "pawl.release" $root | fromYaml) (dict "claims" $claims "files" $files "env" $variables "scale" $hooks.scale
-      "adminSecret" $root.Values.sasl.secret "force" (eq (int $root.Values.forceRevision) $root.Release.Revision)) }}
+      "jobSeconds" (include "pawl.jobSeconds" . | int) "adminSecret" $root.Values.sasl.secret "force" (eq (int $root.Values.forceRevision) $root.Release.Revision)) }}
 {{- $unlock := printf "kubectl delete secret -n %s -l owner=helm,name=%s,status=pending-rollback" $root.Release.Namespace $root.Release.Name }}
 {{- $_ := set $release "afterFailure" (print "; if this was a rollback, unlock Helm with: " $unlock) }}
 {{- $args := list "chart" .step (toJson $release) }}
@@ -126,6 +135,7 @@ spec:
   containers:
     - {{ pick $node "name" "image" "securityContext" | toYaml | indent 6 | trim }}
       args: {{ toJson $args }}
+      terminationMessagePolicy: FallbackToLogsOnError
       env: {{ toJson $env }}
       volumeMounts: {{ toJson $mounts }}
       resources: {{ $hooks.resources | default (include "pawl.jobResources" . | fromYaml) | toJson }}

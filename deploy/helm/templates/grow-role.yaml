@@ -10,6 +10,12 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "pawl.growMetadata" . }}
+{{- /* Kubernetes gives a pod without pull Secrets those of its service account, so the Job needs those of the nodes' account. */}}
+{{- if not .Values.imagePullSecrets }}
+{{- with (lookup "v1" "ServiceAccount" .Release.Namespace (.Values.serviceAccountName | default "default")).imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

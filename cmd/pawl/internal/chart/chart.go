@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,6 +28,7 @@ type release struct {
 	Claims        map[string]string // sizes, by the name of the claim template
 	Files, Env    map[string]string // the references that the pods require, by file pattern and by variable
 	SettleSeconds int
+	JobSeconds    int    // the Job's activeDeadlineSeconds, or 0 for none
 	AdminSecret   string // the name of the Secret with the password of admin, if any
 	AfterFailure  string // advice that ends every error
 }
@@ -53,7 +55,7 @@ func Command(a *cli.App, newRoot func(*cli.App) *cobra.Command) *cobra.Command {
 			if err := cmp.Or(json.Unmarshal([]byte(args[1]), &s.release), json.Unmarshal([]byte(applied), &s.applied)); err != nil {
 				return cli.Usage("RELEASE: %v", err)
 			}
-			if err := steps[args[0]](cmd.Context()); err != nil {
+			if err := s.run(cmd.Context(), steps[args[0]]); err != nil {
 				return fmt.Errorf("%w%s", err, s.AfterFailure)
 			}
 			return nil
@@ -61,6 +63,22 @@ func Command(a *cli.App, newRoot func(*cli.App) *cobra.Command) *cobra.Command {
 	}
 	cmd.Flags().Bool("version", false, "makes an image that lacks this command print its version instead of failing")
 	return cmd
+}
+
+// run ends a step before the Job's deadline, at which Kubernetes would delete the pod with its log. The last sixth of
+// the Job's time stands for the start of the pod.
+func (s *step) run(ctx context.Context, do func(context.Context) error) error {
+	if s.JobSeconds == 0 {
+		return do(ctx)
+	}
+	limit := time.Duration(s.JobSeconds) * time.Second * 5 / 6
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := do(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the step did not finish within %v: %w", limit.Round(time.Second), err)
+	}
+	return err
 }
 
 // host returns the DNS name of a pod.

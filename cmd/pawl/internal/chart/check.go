@@ -1,10 +1,10 @@
 package chart
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 
@@ -19,8 +19,12 @@ const imageConfigFlag = "--config=/etc/pawl/server.properties"
 
 // check runs with the new pod template before a change, and rejects one that would harm the cluster.
 func (s *step) check(ctx context.Context) error {
+	pods, err := s.appliedReplicas(ctx)
+	if err != nil {
+		return err
+	}
 	if err := s.checkReferences(); err != nil {
-		if s.appliedReplicas(ctx) == 0 { // the installation may create them
+		if pods == 0 { // the installation may create them
 			s.say("nothing was checked, because this is a new release and %v", err)
 			return nil
 		}
@@ -36,12 +40,12 @@ func (s *step) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkRollout(ctx, cfg); err != nil {
+	if err := s.checkRollout(ctx, cfg, pods); err != nil {
 		return fmt.Errorf("%w; to accept the risk instead, roll back with --no-hooks, or upgrade with --set forceRevision=N, "+
 			"where N is the last revision in helm history plus 1, or 1 for a tool that uses helm template", err)
 	}
-	_, err = s.nodesToDrain(ctx)
-	return err
+	_, err = s.nodesToDrain(ctx, pods)
+	return cmp.Or(err, ctx.Err()) // after the deadline, every pod has seemed to be down
 }
 
 // checkReferences looks for the pods' Secrets and ConfigMaps. For the Job they are optional, or it would never start.
@@ -73,19 +77,19 @@ func loadConfig() (standalone.Config, error) {
 
 // checkRollout rejects a rolling update that would stop a working cluster. Kubernetes replaces the pods from the highest
 // index down, and waits only for those that it has replaced. So a broken template shows in the highest pod.
-func (s *step) checkRollout(ctx context.Context, cfg standalone.Config) error {
+func (s *step) checkRollout(ctx context.Context, cfg standalone.Config, pods int) error {
 	if s.Force || s.Rollout == "" || s.Rollout == s.applied.Rollout {
 		return nil
 	}
-	highest := min(s.Replicas, s.appliedReplicas(ctx)) - 1
-	if highest < 0 || inSync(s.host(highest)) != nil {
-		s.say("the restarts were not checked: the highest pod is not ready, so this change may be the correction")
+	highest := min(s.Replicas, pods) - 1
+	if highest < 0 || inSync(ctx, s.host(highest)) != nil {
+		s.say("the restarts were not checked: the highest pod is not ready or cannot be reached, so this change may be the correction")
 		return nil
 	}
 	var unready error
 	voters, unreadyVoters := len(cfg.Cluster.Controllers), 0
 	for i := range highest {
-		if err := inSync(s.host(i)); err != nil {
+		if err := inSync(ctx, s.host(i)); err != nil {
 			unready = fmt.Errorf("the update would stop pod %s-%d while %[1]s-%[3]d is not ready (%w); wait for it", s.Name, highest, i, err)
 			if i < voters && !errors.Is(err, errNotInSync) {
 				unreadyVoters++
@@ -107,16 +111,4 @@ func (s *step) checkRollout(ctx context.Context, cfg standalone.Config) error {
 		return fmt.Errorf("a new pod could not join the running nodes: %w", err)
 	}
 	return nil
-}
-
-// appliedReplicas returns the number of pods before the change. DNS shows those of kubectl scale and of older charts.
-func (s *step) appliedReplicas(ctx context.Context) int {
-	const maxGap = 3 // Pending pods have no address
-	count := s.applied.Replicas
-	for i := count; i < count+maxGap; i++ {
-		if _, err := net.DefaultResolver.LookupHost(ctx, s.host(i)); err == nil {
-			count = i + 1
-		}
-	}
-	return count
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 )
 
+var apiClient = &http.Client{Timeout: 30 * time.Second}
+
 // object has the fields of a StatefulSet and of a volume claim that concern sizes.
 type object struct {
 	Message  string // of an error
@@ -75,7 +77,7 @@ func (s *step) request(ctx context.Context, method, group, path, patch string) (
 		return nil, err
 	}
 	req.Header = http.Header{"Authorization": {"Bearer " + string(token)}, "Content-Type": {"application/merge-patch+json"}}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := apiClient.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +85,11 @@ func (s *step) request(ctx context.Context, method, group, path, patch string) (
 	if resp.StatusCode == http.StatusNotFound {
 		return nil, nil
 	}
-	if err = json.NewDecoder(resp.Body).Decode(&result); err == nil && resp.StatusCode >= 300 {
+	if err := json.NewDecoder(resp.Body).Decode(&result); err != nil {
+		return nil, fmt.Errorf("%s %s: %s: %w", method, url, resp.Status, err)
+	}
+	if resp.StatusCode >= 300 {
 		return nil, errors.New(result.Message)
 	}
-	return result, err
+	return result, nil
 }

@@ -16,11 +16,20 @@ var errNotInSync = errors.New("its node is not in sync")
 var prober = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
 // inSync runs a pod's readiness probe. The pod's protocol may differ from the target's.
-func inSync(host string) error {
-	resp, err := prober.Head("https://" + host + ":9644/ready?in-sync")
+func inSync(ctx context.Context, host string) error {
+	err := probe(ctx, "https://"+host)
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		resp, err = prober.Head("http://" + host + ":9644/ready?in-sync")
+		return probe(ctx, "http://"+host)
 	}
+	return err
+}
+
+func probe(ctx context.Context, schemeAndHost string) error {
+	req, err := http.NewRequestWithContext(ctx, "HEAD", schemeAndHost+":9644/ready?in-sync", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := prober.Do(req)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		return errNotInSync
 	}
@@ -33,7 +42,7 @@ func (s *step) settle(ctx context.Context) error {
 	reachesPods := func() bool { return !os.IsTimeout(dial(s.host(0))) && !os.IsTimeout(dial(s.host(1))) }
 	failures := 0 // of the Service, in a row
 	for since := time.Now(); time.Since(since).Seconds() < float64(s.SettleSeconds) && ctx.Err() == nil; time.Sleep(time.Second / 2) {
-		if errors.Is(inSync("localhost"), errNotInSync) {
+		if errors.Is(inSync(ctx, "localhost"), errNotInSync) {
 			since = time.Now()
 		}
 		failures++

@@ -43,9 +43,8 @@ func (s *step) nodes(ctx context.Context) (nodes []node, err error) {
 	return slices.DeleteFunc(nodes, func(n node) bool { return !strings.HasPrefix(n.Address, fmt.Sprintf("%s-%d.", s.Name, n.Node)) }), nil
 }
 
-// nodesToDrain returns the ids of the nodes that the change removes, as arguments. It fails if one cannot go.
-func (s *step) nodesToDrain(ctx context.Context) (ids string, err error) {
-	count := s.appliedReplicas(ctx)
+// nodesToDrain returns the ids of the nodes that the change removes from count pods, as arguments. It fails if one cannot go.
+func (s *step) nodesToDrain(ctx context.Context, count int) (ids string, err error) {
 	if count <= s.Replicas {
 		return "", nil
 	}
@@ -73,7 +72,11 @@ func (s *step) nodesToDrain(ctx context.Context) (ids string, err error) {
 
 // drain empties the leaving nodes before their pods go.
 func (s *step) drain(ctx context.Context) error {
-	ids, err := s.nodesToDrain(ctx)
+	pods, err := s.appliedReplicas(ctx)
+	if err != nil {
+		return err
+	}
+	ids, err := s.nodesToDrain(ctx, pods)
 	if ids == "" {
 		return err
 	}

@@ -120,6 +120,15 @@ func TestChartWithoutHooks(t *testing.T) {
 	}
 }
 
+// Helm's library crashes on this annotation unless its caller provides a writer, which Flux and Fleet do not.
+func TestChartAsksForNoHookOutput(t *testing.T) {
+	text := newOfflineShell(t).run(t, helmTemplate+"-f production.yaml")
+	wantContains(t, text, "helm.sh/hook:")
+	if strings.Contains(text, "hook-output-log-policy") {
+		t.Errorf("a hook asks for its log to be printed:\n%s", text)
+	}
+}
+
 func TestChartLeavesIDsToOpenShift(t *testing.T) {
 	m := newOfflineShell(t).render(t, "--set podSecurityContext.runAsNonRoot=true")
 	if got := m.set.Spec.Template.Spec.SecurityContext; got.FSGroup != nil || got.RunAsUser != nil {

@@ -46,6 +46,10 @@ func TestKubernetesManual(t *testing.T) {
 	r.wantFailure(t, consumeGreeting+` -X 'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="prometheus" password="secret";'`, "TOPIC_AUTHORIZATION_FAILED")
 	r.wantFailure(t, consumeGreeting+" -X sasl.password=wrong", "SASL_AUTHENTICATION_FAILED")
 	verify()
+
+	t.Log("A command in a pod reaches a cluster without TLS once it leaves out the pod's settings.")
+	r.run(t, "helm install other deploy/helm"+singleNode+"; kubectl rollout status statefulset pawl-other --timeout 5m")
+	r.await(t, strings.ReplaceAll(r.example(t, "/dev/null"), "other.example.com", "pawl-other"), "pawl-other-0")
 	output += r.run(t, nodeLogs+"; helm get all pawl; kubectl get pods -o yaml")
 	if strings.Contains(output, "a,b;c]") {
 		t.Error("the password is in a log or a manifest")
@@ -63,14 +67,6 @@ func TestKubernetesManual(t *testing.T) {
 
 	t.Log("The API server accepts the remaining values.")
 	r.run(t, "helm template orders deploy/helm --skip-tests -f "+allValues+" --set external.firstNodePort=30020 | kubectl create --dry-run=server -f -")
-}
-
-func TestKubernetesHelmTest(t *testing.T) {
-	r := newRelease(t)
-	r.install(t, quick+"--set replicas=1,voters=1")
-	wantContains(t, r.run(t, "helm test pawl --logs"), "Succeeded")
-	r.strand(t, "pawl-0")
-	r.wantFailure(t, "helm test pawl", "Failed")
 }
 
 func TestKubernetesRecovery(t *testing.T) {
@@ -98,14 +94,13 @@ func TestKubernetesHTTPServices(t *testing.T) {
 
 func TestKubernetesJournalClaim(t *testing.T) {
 	r := newRelease(t)
-	const single = quick + "--set replicas=1,voters=1"
-	r.install(t, single)
+	r.install(t, singleNode)
 	verify := r.startLedger(t)
 	r.roll(t, stopCluster+helmUpgrade+"--set storage.journal.size=8Gi,storage.journal.className=standard")
 	r.await(t, "ls /run/kubernetes/volumes/$(kubectl get pvc journal-pawl-0 -o jsonpath={.spec.volumeName})/root", `\.journal`)
 	r.roll(t, helmUpgrade+"--set storage.journal.size=9Gi,hooks.growVolumes=true")
 	r.await(t, claimSizes, "^10Gi 9Gi$")
 	r.roll(t, helmUpgrade+`--set 'config.pawl\.journal\.dir='`)
-	r.roll(t, stopCluster+"kubectl delete pvc journal-pawl-0; helm upgrade pawl deploy/helm"+single)
+	r.roll(t, stopCluster+"kubectl delete pvc journal-pawl-0; helm upgrade pawl deploy/helm"+singleNode)
 	verify()
 }

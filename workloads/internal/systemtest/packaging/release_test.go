@@ -112,6 +112,20 @@ func (r release) strand(t *testing.T, pod string) (restore func()) {
 	return func() { r.run(t, label+"-") }
 }
 
+// wantFailure returns the output of a script that must fail with a message. Like a user, it also reads what the hooks have logged.
+func (r release) wantFailure(t *testing.T, script, message string) string {
+	t.Helper()
+	logs, _, _ := strings.Cut(r.example(t, "kubectl events"), "\n")
+	since := time.Now().UTC().Format(time.RFC3339)
+	out, err := r.command(t, script).CombinedOutput()
+	logged, _ := r.command(t, logs+" --since-time "+since).CombinedOutput() // fails for a pod that has not started
+	text := string(out) + string(logged)
+	if err == nil || !strings.Contains(text, message) {
+		t.Fatalf("%s: want a failure with %q, got %v:\n%.3000s", script, message, err, text)
+	}
+	return text
+}
+
 // wantRejectedRollback returns the output of a rollback to the first revision, after following its advice about Helm.
 func (r release) wantRejectedRollback(t *testing.T, message string) string {
 	t.Helper()
