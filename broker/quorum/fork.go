@@ -43,7 +43,8 @@ func (f *Fork) NextStep() string { return advice.Advice(f.Steps()).String() }
 
 // Steps is the structure of NextStep.
 func (f *Fork) Steps() []advice.Step {
-	return advice.New("to keep node %d's history, stop all nodes, run `pawl recover quorum` on its data directory and start the others with empty ones", f.Node).
+	return advice.New("to keep node %d's history, stop all nodes, move the others' data directories away and save their newer records with `pawl dump --records`, "+
+		"run `pawl recover quorum` on its data directory and start the others with empty ones", f.Node).
 		Or("to keep the controller's, stop node %d, save its records with `pawl dump --records` and start it with an empty data directory", f.Node)
 }
 

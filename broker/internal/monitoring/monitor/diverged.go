@@ -9,7 +9,8 @@ import (
 )
 
 const unverifiedCause = "a restarted node became leader after pawl.recovery.wait.ms, without a comparison with this " +
-	"log; if no node's files were damaged or restored, these records were never acknowledged with acks=all"
+	"log; if any node's files were damaged or restored, or the topic has pawl.flush=os, this may be the only copy of acknowledged records; " +
+	"otherwise they were never acknowledged with acks=all"
 
 // divergedReplicas reports the local followers that refuse to truncate, because they have committed
 // records that their leader lacks.
