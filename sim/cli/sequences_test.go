@@ -29,7 +29,7 @@ func TestKnownLimitsGiveTheirReasons(t *testing.T) {
 	longtest.Skip(t)
 	for name, reason := range map[string]string{
 		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
-		"unheard-brokers": "takes it for dead",
+		"unheard-brokers":      "takes it for dead",
 		"unloaded-coordinator": "cannot load", "unclean-leader": "no other is eligible",
 	} {
 		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
