@@ -19,20 +19,17 @@ externalPort: {{ if .Values.external.domain }}{{ .Values.external.firstNodePort 
 {{- end }}
 
 {{/*
-A Job or a pod is immutable, so kubectl apply needs another name for other values. The test's pod stays after it has succeeded,
-because Helm before 4.1 would delete it before reading its log. Upgrades share one name for it, so that such pods do not pile up.
-
+The test's pod stays after it has succeeded, because Helm before 4.1 would delete it before reading its log.
 No hook has helm.sh/hook-output-log-policy, which crashes programs that give Helm's library no writer for logs, such as Flux.
 */}}
 {{- define "pawl.hookMetadata" -}}
-{{- $isTest := eq .step "test" }}
-{{- $hash := list .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 -}}
-name: {{ include "pawl.name" .root }}-{{ .step }}{{ if not (and $isTest .root.Release.IsUpgrade) }}-{{ $hash }}{{ end }}
+# A Job is immutable, so kubectl apply needs another name for other values.
+name: {{ include "pawl.name" .root }}-{{ .step }}-{{ list .root.Chart.Version .root.Values | toJson | sha256sum | trunc 6 }}
 labels: {pawl/job-of: {{ include "pawl.name" .root }}}
 annotations:
   helm.sh/hook: {{ .events }}
   helm.sh/hook-weight: "{{ .weight }}"
-  helm.sh/hook-delete-policy: before-hook-creation{{ if not $isTest }},hook-succeeded{{ end }}
+  helm.sh/hook-delete-policy: before-hook-creation{{ if ne .step "test" }},hook-succeeded{{ end }}
 {{- end }}
 
 {{/* The deadline of a step's Job in seconds, or 0. A drain takes as long as its data needs. */}}

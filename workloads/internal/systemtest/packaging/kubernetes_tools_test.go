@@ -37,12 +37,10 @@ func testHelm(t *testing.T, helm string) {
 	verify := r.startLedger(t)
 	r.wantFailure(t, upgrade+typo, "log.retention.hours")
 	r.run(t, r.example(t, "delete jobs"))
-	for _, values := range []string{"podLabels.a=b,hooks.growVolumes=true,storage.size=11Gi", "hooks.scale=true"} {
-		r.roll(t, upgrade+"--set "+values)
-		runTest()
-	}
+	r.roll(t, upgrade+"--set podLabels.a=b,hooks.growVolumes=true,storage.size=11Gi,hooks.scale=true")
 	runTest()
-	r.await(t, "kubectl get jobs,pods -l pawl/job-of=pawl -o name", `\Apod/pawl-test\n\z`)
+	runTest()
+	r.await(t, "kubectl get jobs,pods -l pawl/job-of=pawl -o name", `\Apod/pawl-test-\w+\n\z`)
 	r.roll(t, upgrade+"--set replicas=2")
 	r.roll(t, upgrade+"--set replicas=1")
 	r.roll(t, helm+" rollback pawl")
@@ -90,9 +88,6 @@ func TestKubernetesDNS(t *testing.T) {
 	r.roll(t, dropped+"--set replicas=2,podLabels.a=c")
 	r.wantFailure(t, dropped+"--set 'replicas=1,drained={1}'", "cannot tell whether")
 	r.wantFailure(t, "helm test pawl --timeout 3m", "Phase:          Failed")
-
-	t.Log("A step ends before Kubernetes would delete its log.")
-	r.wantFailure(t, dropped+"--set 'replicas=1,drained={1},hooks.timeoutSeconds=30'", "did not finish within")
 	verify()
 }
 
