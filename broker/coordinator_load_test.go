@@ -51,7 +51,7 @@ func (h *coordinatorHost) loadedBytes() (n int64) {
 }
 
 // newDeletedGroupHost returns a node whose log of offsets is due for compaction. It begins
-// with the offsets of group "deleted" and ends with their tombstones.
+// with the offsets of group "deleted" and ends with their tombstones and one more commit, which lets them expire.
 func newDeletedGroupHost(t *testing.T, loadBytes int) *coordinatorHost {
 	h := newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, "log.cleaner.delete.retention.ms=1000", fmt.Sprint("offsets.load.buffer.size=", loadBytes))
 	h.commit(7, "deleted", "idle")
@@ -59,6 +59,7 @@ func newDeletedGroupHost(t *testing.T, loadBytes int) *coordinatorHost {
 		h.commit(offset, "busy")
 	}
 	h.call(&kmsg.DeleteGroupsRequest{Groups: []string{"deleted"}})
+	h.commit(59, "busy")
 	return h
 }
 

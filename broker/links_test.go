@@ -465,8 +465,8 @@ func TestOldestConsumersReachTheEndOfACompactedTopic(t *testing.T) {
 		return h.fetchFrom(0, version, func(req *kmsg.FetchRequest) { req.Topics[0].Topic = "c" })()
 	}
 	h.byUser(newTopics(1, "c"))
-	h.byUser(h.produceRequest(record.NewBuilder().Append(1, []byte("deleted"), nil).Build(record.Options{}), "c"))
-	h.byUser(setConfigs(kmsg.ConfigResourceTypeTopic, "c", "cleanup.policy=compact", "max.compaction.lag.ms=1", "delete.retention.ms=0"))
+	h.byUser(h.produceRequest(record.NewBuilder().Append(1, nil, []byte("removed for lack of a key")).Build(record.Options{}), "c"))
+	h.byUser(setConfigs(kmsg.ConfigResourceTypeTopic, "c", "cleanup.policy=compact", "max.compaction.lag.ms=1"))
 	h.until(func() bool { return fetch(12).Records.Len == record.HeaderSize })
 	if p := fetch(4); p.ErrorCode != 0 || p.Records.Len != record.HeaderSize {
 		t.Errorf("got %d bytes and the code %d, want the empty batch", p.Records.Len, p.ErrorCode)
