@@ -128,7 +128,7 @@ reuses the values of the failed rollback, whose retention may be shorter. A temp
     {{- end }}
     {{- if and (has "superseded" $statuses) (not (has "deployed" $statuses)) }}
       {{- $undo := printf `helm rollback %[1]s -n %[2]s $(helm history %[1]s -n %[2]s | awk '/^[0-9]/ && !/failed/ { print $1 }' | tail -n 1)` $release.Name $release.Namespace }}
-      {{- fail (printf "a rollback has failed, so Helm would reuse its values, and an older retention could delete records; if you have given all values, add --reset-values --set forceRevision=%d, or else first return to the last successful revision: %s" $release.Revision $undo) }}
+      {{- fail (printf "a rollback has failed, so Helm would reuse its values, and an older retention could delete records; if you have given all values, add --reset-values --set forceRevision=%d, or else first run this command, twice if Helm 3 reports a missing object, to return to the last successful revision: %s" $release.Revision $undo) }}
     {{- end }}
   {{- end }}
 {{- end }}

@@ -121,7 +121,11 @@ func TestKubernetesFailedRollback(t *testing.T) {
 	r.wantFailure(t, "helm upgrade pawl deploy/helm", rejection)
 	r.run(t, "kubectl delete statefulset pawl --cascade=orphan")
 	r.wantFailure(t, change, rejection)
-	r.roll(t, advice(t, message, "successful revision: (.*)"))
+	undo := advice(t, message, "successful revision: (.*)")
+	if strings.HasPrefix(r.run(t, "helm version --short"), "v3.") {
+		r.wantFailure(t, undo, `no ConfigMap with the name "pawl-release" found`)
+	}
+	r.roll(t, undo)
 	kept()
 	r.roll(t, change+",hooks.growVolumes=false")
 	wantRetention("168")
