@@ -57,12 +57,13 @@ func compacted(t *testing.T) string {
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(), kgo.DisableIdempotentWrite())
 	must(t, err)
 	defer c.Close()
-	for _, value := range [][]byte{[]byte("old"), nil} {
-		must(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: []byte("k"), Value: value}).FirstErr())
+	for _, r := range []*kgo.Record{kgo.KeyStringRecord("k", "old"), {Key: []byte("k")}, kgo.KeyStringRecord("last", "lets the tombstone expire")} {
+		r.Topic = "t"
+		must(t, c.ProduceSync(t.Context(), r).FirstErr())
 	}
 	for poll, timeout := time.Tick(10*time.Millisecond), time.After(time.Minute); ; {
 		for _, glob := range []string{"/journal/*", "/checkpoint"} {
-			if name, _ := findInDump(t, cfg.DataDir+glob, ` clean=2 `); name != "" {
+			if name, _ := findInDump(t, cfg.DataDir+glob, ` clean=3 `); name != "" {
 				return cfg.DataDir
 			}
 		}
