@@ -64,7 +64,7 @@ func (q *checkpointQueue) durable() checkpointNumber {
 // A pendingCheckpoint has begun and is not durable yet.
 type pendingCheckpoint struct {
 	payload          *checkpointPayload
-	parts            [][]byte    // of payload; set by completePayload
+	encoded          [][]byte    // payload; set by completePayload
 	firstJournalFile journal.Seq // the first journal file to replay after it
 	dirty            []*segment  // to sync before the checkpoint is written
 	obsolete         []obsoleteFile
@@ -82,7 +82,10 @@ type CheckpointOptions struct {
 	// MinBaseBytes is the size of a full checkpoint from which the following ones may be incremental, or 0 for
 	// never.
 	MinBaseBytes int64
-	Reuse        ReusePolicy
+	// ShareLists lets an incremental checkpoint leave most of a changed log's segments and leader epochs to the base, as it
+	// does with the shared parts of snapshots. It is then worth while however many logs have changed.
+	ShareLists bool
+	Reuse      ReusePolicy
 }
 
 // SetCheckpointOptions sets the options of the checkpoints that begin from now on.
@@ -118,7 +121,7 @@ func (cs *checkpointStarter) BeginCheckpoint(snapshots []Snapshot) error {
 	}
 	for _, snap := range snapshots {
 		if l := cs.logs[snap.Log]; l != nil {
-			l.snapshot, l.snapshotEnd = snap.lazy(), l.state.end
+			l.snapshot, l.snapshotEnd = snap.lazy(cs.writer.lastBegun+1), l.state.end
 			cs.writer.markChanged(snap.Log)
 		}
 	}
@@ -250,7 +253,7 @@ func (cw *checkpointWriter) writeCheckpoint(c *pendingCheckpoint) error {
 	if err := cw.fs.SyncDir(logsDir); err != nil {
 		return fmt.Errorf("sync %s: %w", logsDir, err)
 	}
-	if err := checkpoint.WriteParts(cw.fs, checkpointName, c.parts); err != nil {
+	if err := checkpoint.WriteParts(cw.fs, checkpointName, c.encoded); err != nil {
 		return err
 	}
 	// The checkpoint is durable and cannot be abandoned, so even a full disk is fatal from here on.

@@ -32,11 +32,12 @@ const (
 	baseCheckpointVersion = 3 // written until Store.Upgrade or a compaction, so that the previous release can read it
 	checkpointVersion     = 4 // adds segment times and the compaction state
 	watermarkVersion      = 6 // adds the watermark; written only if a log has one
+	partsVersion          = 7 // a payload of another version in parts; written only if one of them is shared
 )
 
 // encodeLogs encodes a full checkpoint of the given logs, after a prefix. seq is the journal file at which replay starts,
 // and last is the last journal group that the checkpoint includes.
-func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last uint64) *checkpointPayload {
+func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last uint64, shareLists bool) *checkpointPayload {
 	header := encodeCheckpointHeader(s.indexInterval, seq, last, len(ids))
 	version := uint32(baseCheckpointVersion)
 	if slices.ContainsFunc(ids, func(id LogID) bool { return s.logs[id].watermark.isSet }) {
@@ -45,11 +46,15 @@ func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last ui
 		version = checkpointVersion
 	}
 	binary.BigEndian.PutUint32(header, version)
-	p := &checkpointPayload{fields: append(prefix, header...), snapshots: make([]placedSnapshots, 0, len(ids))}
+	size := len(prefix) + len(header)
+	for _, id := range ids {
+		size += s.logs[id].state.estimateCheckpointBytes()
+	}
+	p := &checkpointPayload{fields: append(append(make([]byte, 0, size), prefix...), header...), snapshots: make([]placedSnapshots, 0, len(ids)), sharesLists: shareLists}
 	for _, id := range ids {
 		p.addLog(s.logs[id])
 		if version >= checkpointVersion {
-			p.fields = s.logs[id].appendCleanupState(p.fields)
+			p.addCleanupState(s.logs[id])
 		}
 		if version >= watermarkVersion {
 			p.fields = appendInts(p.fields, s.logs[id].watermark.encode())
@@ -58,14 +63,21 @@ func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last ui
 	return p
 }
 
-// appendCleanupState appends the fields that version 4 adds to a log: its compaction state, and the times
+// estimateCheckpointBytes returns about how much the log takes in a checkpoint, without its snapshots.
+func (s *logState) estimateCheckpointBytes() int {
+	const logBytes, segmentBytes, epochBytes = 200, 68, 12
+	return logBytes + len(s.sealed)*segmentBytes + len(s.epochs)*epochBytes + len(s.pendingEntries)*indexEntrySize
+}
+
+// addCleanupState appends the fields that version 4 adds to a log: its compaction state, and the times
 // of each segment, the active one last.
-func (l *Log) appendCleanupState(b []byte) []byte {
-	b = l.state.compaction.appendTo(b)
-	for i := range l.state.numSegments() {
-		b = l.state.segmentAt(i).times.appendTo(b)
+func (p *checkpointPayload) addCleanupState(l *Log) {
+	b, part := l.state.compaction.appendTo(p.fields), 0
+	for _, seg := range l.state.sealed {
+		b = seg.times.appendTo(b)
+		part = p.endItem(part, len(b), int64(seg.base))
 	}
-	return b
+	p.fields = l.state.times.appendTo(b)
 }
 
 func encodeCheckpointHeader(interval int64, seq journal.Seq, last uint64, logs int) []byte {
@@ -105,6 +117,7 @@ func (p *checkpointPayload) addLog(l *Log) {
 	}
 
 	u32(uint32(len(v.sealed)))
+	part := 0
 	for _, seg := range v.sealed {
 		u64(int64(seg.base))
 		u32(seg.generation)
@@ -112,6 +125,7 @@ func (p *checkpointPayload) addLog(l *Log) {
 		u64(int64(seg.next))
 		u64(seg.numEntries)
 		u64(int64(seg.maxTime))
+		part = p.endItem(part, len(b), int64(seg.base))
 	}
 
 	u64(int64(v.active.base))
@@ -129,14 +143,16 @@ func (p *checkpointPayload) addLog(l *Log) {
 	u32(v.openRun.framesCRC)
 
 	u32(uint32(len(v.epochs)))
+	part = 0
 	for _, e := range v.epochs {
 		u32(uint32(e.Epoch))
 		u64(int64(e.Start))
+		part = p.endItem(part, len(b), int64(e.Start))
 	}
 
 	u64(int64(l.snapshotEnd))
 	p.fields = b
-	p.snapshots = append(p.snapshots, placedSnapshots{pos: len(b), latest: l.snapshot, start: l.startSnapshot()})
+	p.snapshots = append(p.snapshots, placedSnapshots{pos: int64(len(b)), latest: l.snapshot, start: l.startSnapshot()})
 }
 
 // A decodedCheckpoint is the contents of the checkpoint file.
@@ -145,19 +161,24 @@ type decodedCheckpoint struct {
 	firstJournalFile journal.Seq // the journal file at which replay starts
 	lastGroup        uint64      // number of the last journal group that it includes
 	logs             []*Log
+	shared           partSet // the parts to which the journal may refer; set by loadCheckpoint
 }
 
 // A payloadReader decodes a payload. After reading past the end, it sets failed and returns zeros.
 type payloadReader struct {
 	rest   []byte
+	next   []Part // the parts of a checkpoint that follow rest. Only a snapshot spans parts.
 	failed bool
 }
 
 // take consumes n bytes. If there are too few, it returns 8 to 16 zeros: enough for any integer, but never
 // an allocation of a corrupt length.
 func (r *payloadReader) take(n int) []byte {
+	if len(r.rest) == 0 && n > 0 && len(r.next) > 0 {
+		r.rest, r.next = r.next[0].Data, r.next[1:]
+	}
 	if n < 0 || n > len(r.rest) {
-		r.rest, r.failed = nil, true
+		r.rest, r.next, r.failed = nil, nil, true
 		return make([]byte, min(max(n, 8), 16))
 	}
 	p := r.rest[:n]
@@ -170,6 +191,21 @@ func (r *payloadReader) i64() int64    { return int64(binary.BigEndian.Uint64(r.
 func (r *payloadReader) bytes() []byte { return slices.Clone(r.take(int(r.u32()))) }
 
 func (r *payloadReader) offset() record.Offset { return record.Offset(r.i64()) }
+
+// snapshot consumes a length and that many bytes. It keeps the shared parts among them, and copies the rest.
+func (r *payloadReader) snapshot() (parts []Part) {
+	for n := int(r.u32()); n != 0 && !r.failed; n -= len(parts[len(parts)-1].Data) {
+		switch {
+		case len(r.rest) > 0 || len(r.next) == 0:
+			parts = append(parts, Part{Data: slices.Clone(r.take(min(n, max(len(r.rest), 1))))})
+		case r.next[0].IsShared() && len(r.next[0].Data) <= n:
+			parts, r.next = append(parts, r.next[0]), r.next[1:]
+		default:
+			parts = append(parts, Part{Data: slices.Clone(r.take(min(n, max(len(r.next[0].Data), 1))))})
+		}
+	}
+	return parts
+}
 
 // takeRest consumes all remaining bytes. It returns nil if there are none.
 func (r *payloadReader) takeRest() []byte {
@@ -191,13 +227,14 @@ func (r *payloadReader) logID() (id LogID) {
 
 var errMalformedCheckpoint = errors.New("malformed checkpoint")
 
-// decodeCheckpoint parses a full checkpoint of any supported version. It also sets s.indexInterval and s.upgraded.
-func (s *logSet) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
-	r := &payloadReader{rest: b}
+// decodeCheckpoint parses a full checkpoint of any supported version, whose first part is b. It also sets s.indexInterval and
+// s.upgraded.
+func (s *logSet) decodeCheckpoint(b []byte, more ...Part) (decodedCheckpoint, error) {
+	r := &payloadReader{rest: b, next: more}
 	version := r.u32()
 	if version < 1 || version > watermarkVersion || version == incrementalVersion {
 		return decodedCheckpoint{}, fmt.Errorf("%w: version %d, but this release reads 1 to %d; use the release that wrote it",
-			errMalformedCheckpoint, version, watermarkVersion)
+			errMalformedCheckpoint, version, partsVersion)
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
 	s.indexInterval = c.indexInterval
@@ -205,13 +242,13 @@ func (s *logSet) decodeCheckpoint(b []byte) (decodedCheckpoint, error) {
 	for n := r.u32(); n > 0 && !r.failed; n-- {
 		c.logs = append(c.logs, s.decodeLog(r, version))
 	}
-	if r.failed || len(r.rest) > 0 {
+	if r.failed || len(r.rest)+len(r.next) > 0 {
 		return decodedCheckpoint{}, errMalformedCheckpoint
 	}
 	return c, nil
 }
 
-// decodeLog is the inverse of addLog and appendCleanupState. It sets each segment's verifyBelow to
+// decodeLog is the inverse of addLog and addCleanupState. It sets each segment's verifyBelow to
 // its size, so that the stored bytes are verified before they are first served.
 func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 	id := r.logID()
@@ -256,12 +293,12 @@ func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 		v.damage = nil
 	}
 	if r.u8() != 0 {
-		l.snapshot = encodedSnapshot(r.bytes())
+		if l.snapshot = snapshotOfParts(r.snapshot()); l.snapshot == nil {
+			l.snapshot = encodedSnapshot([]byte{})
+		}
 	}
 	if version > 2 {
-		if startSnapshot := r.bytes(); len(startSnapshot) > 0 {
-			l.setStartSnapshot(startSnapshot)
-		}
+		l.setStartSnapshot(snapshotOfParts(r.snapshot()))
 	}
 	if version > 3 {
 		v.compaction = r.compaction()

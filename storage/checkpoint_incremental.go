@@ -35,6 +35,9 @@ type checkpointBase struct {
 	crc              uint32 // of its payload
 	bytes            int64
 	incrementalBytes int64 // the total size of the incremental checkpoints since
+	sharedBytes      int64 // how much of that is shared parts, which a new base would save
+
+	shared partSet // references to its shared parts; only the checkpointWriter uses it
 }
 
 // markChanged includes a log in the incremental checkpoints.
@@ -53,7 +56,7 @@ func (cs *checkpointStarter) encodePending(c *pendingCheckpoint) {
 		c.incremental, c.base = true, cs.writer.base
 		return
 	}
-	c.payload = cs.encodeLogs(nil, cs.sortedLogIDs(), cs.writer.journal.Seq(), cs.writer.journal.Last())
+	c.payload = cs.encodeLogs(nil, cs.sortedLogIDs(), cs.writer.journal.Seq(), cs.writer.journal.Last(), cs.options.ShareLists)
 	if minBytes := cs.options.MinBaseBytes; minBytes > 0 && cs.upgraded {
 		c.base = &checkpointBase{number: c.number, minBytes: minBytes, changed: map[LogID]struct{}{}}
 	}
@@ -62,10 +65,20 @@ func (cs *checkpointStarter) encodePending(c *pendingCheckpoint) {
 
 // completePayload encodes the snapshots of a checkpoint, and records what depends on them.
 func (cw *checkpointWriter) completePayload(c *pendingCheckpoint) {
-	c.parts = c.payload.parts()
-	var size int64
+	var inBase partSet
+	if c.incremental {
+		inBase = c.base.shared
+	}
+	parts, written := inBase.abbreviate(c.payload.parts())
+	c.encoded = encodeCheckpoint(parts)
+	var size, sharedBytes int64
+	for _, part := range parts {
+		if part.IsShared() {
+			sharedBytes += int64(len(part.Data))
+		}
+	}
 	var crc uint32
-	for _, part := range c.parts {
+	for _, part := range c.encoded {
 		size += int64(len(part))
 		crc = crc32.Update(crc, castagnoli, part)
 	}
@@ -76,8 +89,9 @@ func (cw *checkpointWriter) completePayload(c *pendingCheckpoint) {
 	}
 	if c.incremental {
 		c.base.incrementalBytes += size
+		c.base.sharedBytes += sharedBytes
 	} else if c.base != nil {
-		c.base.crc, c.base.bytes = crc, size
+		c.base.crc, c.base.bytes, c.base.shared = crc, size, written
 	}
 }
 
@@ -89,8 +103,8 @@ func (cs *checkpointStarter) mayBeIncremental() bool {
 	if base == nil || base.number != cs.queue.durableBase || cs.options.MinBaseBytes <= 0 {
 		return false
 	}
-	fewLogsChanged := len(base.changed) <= len(cs.logs)/2
-	return fewLogsChanged && base.incrementalBytes < maxIncrementalRatio*base.bytes
+	savesBytes := cs.options.ShareLists || len(base.changed) <= len(cs.logs)/2
+	return savesBytes && base.incrementalBytes < maxIncrementalRatio*base.bytes && base.sharedBytes < base.bytes
 }
 
 // encodeIncremental encodes the CRC of the base, the ids of the logs that have changed since the base, and then
@@ -104,7 +118,7 @@ func (cs *checkpointStarter) encodeIncremental() *checkpointPayload {
 		b = id.appendTo(b)
 	}
 	existing := slices.DeleteFunc(changed, func(id LogID) bool { return cs.logs[id] == nil })
-	return cs.encodeLogs(b, existing, cs.writer.journal.Seq(), cs.writer.journal.Last())
+	return cs.encodeLogs(b, existing, cs.writer.journal.Seq(), cs.writer.journal.Last(), cs.options.ShareLists)
 }
 
 // updateBase replaces or removes the base after the full checkpoint c has become durable. Without space for a new
@@ -114,7 +128,7 @@ func (cw *checkpointWriter) updateBase(c *pendingCheckpoint) error {
 	if err := cw.removeFiles([]string{baseName, baseName + checkpoint.Suffix}); err != nil || !becomesBase {
 		return err
 	}
-	switch err := checkpoint.WriteParts(cw.fs, baseName, c.parts); {
+	switch err := checkpoint.WriteParts(cw.fs, baseName, c.encoded); {
 	case errors.Is(err, ErrNoSpace):
 		return nil
 	case err != nil:
@@ -150,14 +164,11 @@ func decodeIncremental(b []byte) (c incrementalCheckpoint, ok bool) {
 // loadCheckpoint is decodeCheckpoint that completes an incremental checkpoint from its base in fsys. The error
 // matches errMalformedCheckpoint if a payload cannot be decoded. It is a *DamageError if the base is missing, corrupt
 // or not the one that the checkpoint names.
-func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint, error) {
-	incremental, ok := decodeIncremental(payload)
+func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (c decodedCheckpoint, err error) {
+	parts, shared := checkpointParts(payload), partSet{}
+	incremental, ok := decodeIncremental(parts[0].Data)
 	if !ok {
-		return s.decodeCheckpoint(payload)
-	}
-	c, err := s.decodeCheckpoint(incremental.payload)
-	if err != nil {
-		return c, err
+		return s.decodeParts(parts, shared)
 	}
 	payload, err = checkpoint.Read(fsys, baseName)
 	switch {
@@ -169,10 +180,31 @@ func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (decodedCheckpoint,
 		return c, &DamageError{File: baseName, What: fmt.Sprintf("the checkpoint needs the base with crc %#08x", incremental.baseCRC)}
 	}
 	assert.Reached("storage: incremental checkpoint loaded")
-	base, err := s.decodeCheckpoint(payload)
+	base, err := s.decodeParts(checkpointParts(payload), shared)
+	if err != nil {
+		return c, err
+	}
+	parts[0].Data = incremental.payload
+	if c, err = s.decodeParts(parts, shared); err != nil {
+		return c, err
+	}
 	unchanged := slices.DeleteFunc(base.logs, func(l *Log) bool { return incremental.changed[l.state.logID()] })
 	c.logs = append(c.logs, unchanged...)
 	slices.SortFunc(c.logs, func(a, b *Log) int { return compareLogIDs(a.state.logID(), b.state.logID()) })
+	return c, nil
+}
+
+// decodeParts is decodeCheckpoint for the result of checkpointParts. shared has the parts of the base, and gains the new ones.
+func (s *logSet) decodeParts(parts []Part, shared partSet) (decodedCheckpoint, error) {
+	if slices.ContainsFunc(parts, func(p Part) bool { return p.isReference() && shared[p.key()].IsShared() }) {
+		assert.Reached("storage: shared part loaded from the base")
+	}
+	parts, complete := shared.resolve(parts)
+	if !complete {
+		return decodedCheckpoint{}, fmt.Errorf("%w: it refers to a part that does not exist", errMalformedCheckpoint)
+	}
+	c, err := s.decodeCheckpoint(parts[0].Data, parts[1:]...)
+	c.shared = shared
 	return c, err
 }
 

@@ -25,7 +25,13 @@ func someLog() *Log {
 func (l *Log) appendTo(b []byte) []byte {
 	p := checkpointPayload{fields: b}
 	p.addLog(l)
-	return slices.Concat(p.parts()...)
+	return joinParts(p.parts())
+}
+
+func (l *Log) appendCleanupState(b []byte) []byte {
+	p := checkpointPayload{fields: b}
+	p.addCleanupState(l)
+	return p.fields
 }
 
 // FuzzCheckpoint: a checkpoint's contents decode or are refused, and what they
@@ -89,6 +95,7 @@ func FuzzLogRecord(f *testing.F) {
 		{kind: kindDelete, segmentPos: segmentPos{log: at.log}},
 		{kind: kindStart, segmentPos: segmentPos{log: at.log}, offset: 2},
 		{kind: kindStart, segmentPos: segmentPos{log: at.log}, offset: 2, startSnapshot: []byte("snapshot")},
+		{kind: kindStart, segmentPos: segmentPos{log: at.log}, offset: 2, startParts: someParts()},
 		{kind: kindReset, segmentPos: segmentPos{log: at.log}, offset: 2, nextGeneration: 7},
 		{kind: kindRoll, segmentPos: at},
 		{kind: kindReplace, segmentPos: at, offset: 9, entries: 1, maxTime: 2, times: segmentTimes{3, 4, 5}},
@@ -107,6 +114,14 @@ func FuzzLogRecord(f *testing.F) {
 			return
 		}
 		if err != nil {
+			return
+		}
+		if r.startParts != nil { // adjacent plain parts are merged, so the bytes may differ
+			again, err := decodeJournalRecord(r.encode())
+			if err != nil || !bytes.Equal(joinParts(again.startParts), joinParts(r.startParts)) {
+				t.Fatalf("%x became %x, %v", b, r.encode(), err)
+			}
+			partSet{}.resolve(r.startParts)
 			return
 		}
 		if got := r.encode(); !bytes.Equal(got, b) && !(r.kind == kindTruncate && !r.shortensSegment && len(got) == len(b)) {
@@ -145,11 +160,11 @@ func TestOlderCheckpoints(t *testing.T) {
 	v := newLogState(s.newSegment(id, 5, 2))
 	v.end, v.size, v.entriesOnFile = 9, 400, 2
 	v.pendingEntries = []indexEntry{{firstOffset: 7, pos: 200, len: 200, numBatches: 1}}
-	s.logs[id] = &Log{state: v, snapshotEnd: 5, rare: &rareLogState{startSnapshot: []byte("before")}}
+	s.logs[id] = &Log{state: v, snapshotEnd: 5, rare: &rareLogState{startSnapshot: encodedSnapshot([]byte("before"))}}
 	head := encodeCheckpointHeader(100, 1, 0, 1)
 	three := s.logs[id].appendTo(slices.Clone(head))
 	c, err := s.decodeCheckpoint(three)
-	if err != nil || string(c.logs[0].startSnapshot()) != "before" {
+	if err != nil || string(c.logs[0].startSnapshot().bytes()) != "before" {
 		t.Fatal(c, err)
 	}
 	two := slices.Clone(three[:len(three)-4-len("before")])
@@ -176,10 +191,52 @@ func FuzzIncrementalCheckpoint(f *testing.F) {
 	l := someLog()
 	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
 	ids := append([]byte{0, 0, 0, incrementalVersion, 1, 2, 3, 4, 0, 0, 0, 1}, make([]byte, 20)...)
-	f.Add(slices.Concat(s.encodeLogs(ids, s.sortedLogIDs(), 7, 9).parts()...))
+	f.Add(joinParts(s.encodeLogs(ids, s.sortedLogIDs(), 7, 9, false).parts()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, ok := decodeIncremental(b); ok && 20*len(c.changed)+len(c.payload) > len(b)+20 {
 			t.Errorf("%d bytes decode as %d logs and a payload of %d", len(b), len(c.changed), len(c.payload))
+		}
+	})
+}
+
+// someParts has each kind of part.
+func someParts() []Part {
+	idle := SharedPart([]byte("idle"))
+	parts, _ := partSet{}.abbreviate([]Part{{Data: []byte("header")}, idle, {Data: []byte("live")}, idle})
+	return parts
+}
+
+// FuzzCheckpointInParts: a checkpoint in parts decodes as the concatenation of its parts does, or is rejected.
+func FuzzCheckpointInParts(f *testing.F) {
+	l := someLog()
+	resolved, _ := partSet{}.resolve(someParts())
+	l.snapshot = snapshotOfParts(resolved)
+	l.setStartSnapshot(snapshotOfParts(resolved[:2]))
+	for i := range record.Offset(60) {
+		l.state.epochs = append(l.state.epochs, EpochStart{record.LeaderEpoch(i), i})
+	}
+	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
+	parts, _ := partSet{}.abbreviate(s.encodeLogs(nil, s.sortedLogIDs(), 7, 9, true).parts())
+	valid := slices.Concat(encodeCheckpoint(parts)...)
+	if _, err := newLogSet(nil).decodeParts(checkpointParts(valid), partSet{}); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(valid)
+	f.Add(valid[:len(valid)/2])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		got, err := newLogSet(nil).decodeParts(checkpointParts(b), partSet{})
+		if err != nil {
+			return
+		}
+		resolved, _ := partSet{}.resolve(checkpointParts(b))
+		want, err := newLogSet(nil).decodeCheckpoint(joinParts(resolved))
+		if err != nil || len(got.logs) != len(want.logs) {
+			t.Fatalf("%d logs in parts, but %d in their concatenation: %v", len(got.logs), len(want.logs), err)
+		}
+		for i, l := range got.logs {
+			if !bytes.Equal(l.appendTo(nil), want.logs[i].appendTo(nil)) {
+				t.Fatalf("log %d differs", i)
+			}
 		}
 	})
 }

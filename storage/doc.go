@@ -19,6 +19,7 @@
 //     segment was synced first, except for an unsynced extent, whose batches a power failure may lose.
 //   - A checkpoint describes every log, and recovery replays the journal over it. An incremental one holds only the
 //     logs that have changed since the base, a copy of a full one.
+//   - A shared part is a piece of a snapshot or of a checkpoint that is named by its contents, so that it is written once.
 //
 // # Reclaiming space
 //

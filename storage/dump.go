@@ -234,7 +234,7 @@ func dumpCheckpoint(fsys vfs.FS, name string, w io.Writer) error {
 		v := l.state
 		// "deleted" is the partition snapshot at the log start offset, which covers the deleted records.
 		fmt.Fprintf(w, "log=%s offsets=[%d,%d) generation=%d epochs=%v snapshot=%d bytes at %d deleted=%d bytes",
-			v.logID(), v.start, v.end, v.generation, v.epochs, len(l.snapshot.bytes()), l.snapshotEnd, len(l.startSnapshot()))
+			v.logID(), v.start, v.end, v.generation, v.epochs, partsSize(l.snapshot.parts()), l.snapshotEnd, partsSize(l.startSnapshot().parts()))
 		if l.watermark.isSet {
 			fmt.Fprintf(w, " watermark=%d", l.watermark.offset)
 		}

@@ -91,21 +91,31 @@ func (e *Edits) Delete(id LogID) {
 // one. startSnapshot is the partition snapshot (the producer state) at start, which recovery needs because it can
 // no longer read the earlier batches.
 func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) {
+	e.RaiseStartInParts(id, start, plainParts(startSnapshot))
+}
+
+// RaiseStartInParts is RaiseStart for a snapshot in parts. It returns how many bytes of them the journal needs.
+func (e *Edits) RaiseStartInParts(id LogID, start record.Offset, startSnapshot []Part) (journaledBytes int) {
 	l := e.editableLog(id)
 	switch {
 	case l == nil:
-		return
+		return 0
 	case start > l.state.end:
 		e.addResult(View{}, fmt.Errorf("advance start offset of log %s to %d (end offset %d): %w", id, start, l.state.end, ErrOutOfRange))
-		return
+		return 0
 	case start <= l.state.start:
 		e.addResult(View{l.state}, nil)
-		return
+		return 0
 	}
 	// Sync the batches below start that are only in the page cache. Otherwise a crash could leave the log
 	// with its end below its start.
 	e.syncs.add(e.writer, l.state, start)
-	records := []journalRecord{{kind: kindStart, segmentPos: segmentPos{log: id}, offset: start, startSnapshot: startSnapshot}}
+	records := []journalRecord{{kind: kindStart, segmentPos: segmentPos{log: id}, offset: start}}
+	if slices.ContainsFunc(startSnapshot, Part.IsShared) {
+		records[0].startParts, _ = l.savedParts(e.writer.checkpoints.durable()).abbreviate(startSnapshot)
+	} else {
+		records[0].startSnapshot = joinParts(startSnapshot)
+	}
 	after, dropped := l.state.withStartOffset(start)
 	// Every record is deleted. Truncating at the log end replaces the active segment with an empty one,
 	// which has the next generation so that its file name is new.
@@ -118,9 +128,23 @@ func (e *Edits) RaiseStart(id LogID, start record.Offset, startSnapshot []byte) 
 	}
 	e.addChange(func() View {
 		e.writer.files.dropExpired(l.state, dropped)
-		l.advanceStart(after, startSnapshot)
+		l.advanceStart(after, snapshotOfParts(startSnapshot))
 		return View{after}
 	}, records...)
+	return len(records[0].startSnapshot) + partsSize(records[0].startParts)
+}
+
+// savedParts returns the shared parts of the log's snapshots to which a journal record may refer. A replay may begin at the
+// durable checkpoint or at any that has begun since, and must find them in each case. That excludes a snapshot that only the
+// latter have.
+func (l *Log) savedParts(durable checkpointNumber) partSet {
+	saved := partSet{}
+	for _, s := range []*lazySnapshot{l.snapshot, l.startSnapshot()} {
+		if s != nil && s.savedBy <= durable {
+			saved.add(s.parts())
+		}
+	}
+	return saved
 }
 
 // Roll seals the active segment unless it is empty, so that it can be compacted.

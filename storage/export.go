@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -15,7 +16,7 @@ type Export struct {
 	View View // zero for an unknown log
 
 	snapshot      *lazySnapshot // the partition snapshot at snapshotEnd
-	startSnapshot []byte        // the one at the log start offset
+	startSnapshot *lazySnapshot // the one at the log start offset
 	snapshotEnd   record.Offset
 	watermark     savedWatermark
 }
@@ -32,16 +33,27 @@ func (lw *logWriter) Export(id LogID) (Export, error) {
 // Import completes the copy of a log, which must already have all the batches. It sets the start offset, the
 // partition snapshots and the watermark to those of the original. The last two are durable after the next checkpoint.
 func (lw *logWriter) Import(id LogID, from Export) (View, error) {
-	v, err := lw.RaiseStart(id, from.View.Start(), from.startSnapshot)
+	v, err := lw.RaiseStart(id, from.View.Start(), from.startSnapshot.bytes())
 	if err != nil {
 		return View{}, err
 	}
 	assert.That(v.Start() == from.View.Start() && v.End() == from.View.End(), "storage: imported log differs from the original")
+	if slices.ContainsFunc(from.startSnapshot.parts(), Part.IsShared) {
+		assert.Reached("storage: shared parts imported")
+	}
 	l := lw.logs[id]
-	l.snapshot, l.snapshotEnd, l.watermark = from.snapshot, from.snapshotEnd, from.watermark
-	l.setStartSnapshot(from.startSnapshot)
+	l.snapshot, l.snapshotEnd, l.watermark = lw.importSnapshot(from.snapshot), from.snapshotEnd, from.watermark
+	l.setStartSnapshot(lw.importSnapshot(from.startSnapshot))
 	lw.markChanged(id)
 	return v, nil
+}
+
+// importSnapshot adopts a snapshot of another store. This store has none of its shared parts before the next checkpoint.
+func (lw *logWriter) importSnapshot(s *lazySnapshot) *lazySnapshot {
+	if s == nil {
+		return nil
+	}
+	return &lazySnapshot{knownBytes: s.knownBytes, encode: s.parts, savedBy: lw.lastBegun + 1}
 }
 
 // ReadBatches returns verified copies of the batches from the one that holds from: at least one

@@ -27,6 +27,9 @@ const (
 	kindSynced   = 11 // the segments that begin below the offset were synced
 
 	kindWatermark = 12 // the log's high watermark; see Watermark
+
+	// kindStartInParts is the encoding of a kindStart whose snapshot has shared parts. No journalRecord has this kind.
+	kindStartInParts = 13
 )
 
 // A segmentPos is a byte position in a segment.
@@ -55,6 +58,7 @@ type journalRecord struct {
 	offset record.Offset
 
 	startSnapshot []byte // kindStart, kindReset: the partition snapshot at the new log start
+	startParts    []Part // kindStart: that snapshot instead, unless it is nil; may have references
 
 	// nextGeneration is that of the new active segment after a kindTruncate or kindReset. If a kindTruncate
 	// ends inside a segment, shortensSegment is set: segmentPos is then the segment's new end, entries is the
@@ -86,7 +90,7 @@ const (
 // hasPos reports whether the record's encoding has all of segmentPos, rather than only the log.
 func (r *journalRecord) hasPos() bool {
 	switch r.kind {
-	case kindDelete, kindStart, kindReset, kindCompaction, kindSynced, kindWatermark:
+	case kindDelete, kindStart, kindStartInParts, kindReset, kindCompaction, kindSynced, kindWatermark:
 		return false
 	}
 	return true
@@ -95,6 +99,10 @@ func (r *journalRecord) hasPos() bool {
 func (r *journalRecord) encode() []byte { return r.appendTo(make([]byte, 0, truncateSize)) }
 
 func (r *journalRecord) appendTo(b []byte) []byte {
+	if r.startParts != nil {
+		b = appendInts(r.log.appendTo(append(b, kindStartInParts)), r.offset)
+		return append(b, slices.Concat(encodeParts(r.startParts)...)...)
+	}
 	b = r.log.appendTo(append(b, r.kind))
 	if r.hasPos() {
 		b = appendInts(b, r.base)
@@ -159,6 +167,15 @@ func (r *journalRecord) decodeFields(in *payloadReader) (valid bool) {
 		r.offset = in.offset()
 	case kindStart:
 		r.offset, r.startSnapshot = in.offset(), slices.Clone(in.takeRest())
+	case kindStartInParts:
+		r.kind, r.offset = kindStart, in.offset()
+		r.startParts = in.parts()
+		for i, p := range r.startParts {
+			if !p.IsShared() { // it aliases the journal's buffer
+				r.startParts[i].Data = slices.Clone(p.Data)
+			}
+		}
+		return slices.ContainsFunc(r.startParts, Part.IsShared)
 	case kindReset:
 		r.offset, r.nextGeneration, r.startSnapshot = in.offset(), in.u32(), slices.Clone(in.takeRest())
 	case kindTruncate:

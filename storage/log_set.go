@@ -20,8 +20,8 @@ type Log struct {
 // rareLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of
 // a Log share it.
 type rareLogState struct {
-	startSnapshot []byte   // the partition snapshot at the log start offset
-	mark          *logMark // set by a salvage if the log may have lost records
+	startSnapshot *lazySnapshot // the partition snapshot at the log start offset
+	mark          *logMark      // set by a salvage if the log may have lost records
 }
 
 func (l *Log) rareState() rareLogState {
@@ -32,7 +32,7 @@ func (l *Log) rareState() rareLogState {
 }
 
 // setRareState replaces both rare fields. It allocates nothing if both are nil.
-func (l *Log) setRareState(startSnapshot []byte, mark *logMark) {
+func (l *Log) setRareState(startSnapshot *lazySnapshot, mark *logMark) {
 	l.rare = nil
 	if startSnapshot != nil || mark != nil {
 		l.rare = &rareLogState{startSnapshot, mark}
@@ -41,9 +41,9 @@ func (l *Log) setRareState(startSnapshot []byte, mark *logMark) {
 
 // startSnapshot returns the partition snapshot at the log start offset. It replaces snapshot when
 // a truncation invalidates that.
-func (l *Log) startSnapshot() []byte { return l.rareState().startSnapshot }
+func (l *Log) startSnapshot() *lazySnapshot { return l.rareState().startSnapshot }
 
-func (l *Log) setStartSnapshot(snapshot []byte) { l.setRareState(snapshot, l.rareState().mark) }
+func (l *Log) setStartSnapshot(snapshot *lazySnapshot) { l.setRareState(snapshot, l.rareState().mark) }
 
 // A logSet is the logs of a directory in memory, as a checkpoint describes them. That of an open store belongs to the
 // log writer. Check, Dump and a salvage build their own, and need no Store.

@@ -94,6 +94,8 @@ type machine struct {
 	// options enable incremental checkpoints and the reuse of files, for which timestamps must mostly rise.
 	options storage.CheckpointOptions
 	clock   record.Timestamp
+	// sharesParts makes each word of a snapshot but the first a shared part.
+	sharesParts bool
 
 	alternatives []model // what the logs may be if the operation is struck, beside next
 }
@@ -124,6 +126,8 @@ func newMachine(t *rapid.T) *machine {
 	if rapid.IntRange(0, 2).Draw(t, "options") > 0 {
 		m.options = storage.CheckpointOptions{MinBaseBytes: 1, Reuse: storage.ReusePolicy{MaxAge: 10, MaxBytes: 1 << 20}}
 	}
+	m.sharesParts = rapid.Bool().Draw(t, "shared parts")
+	m.options.ShareLists = m.sharesParts
 	m.open(t)
 	return m
 }
@@ -354,7 +358,7 @@ func (m *machine) RaiseStart(t *rapid.T) {
 	raised := modelLog{start: start, end: l.end, deleted: l.deleted, unsynced: min(l.unsynced, l.end-start)}
 	if start > l.start {
 		m.unique++
-		raised.deleted = fmt.Sprintf("%d %d", start, m.unique)
+		raised.deleted = fmt.Sprintf("%d %d%s", start, m.unique, idleProducersAt(start))
 	}
 	for _, b := range l.batches {
 		if b.NextOffset() > start {
@@ -367,8 +371,9 @@ func (m *machine) RaiseStart(t *rapid.T) {
 		}
 	}
 	m.do(t, m.now().with(id, &raised), start > l.start, func() error {
-		_, err := m.store.RaiseStart(id, start, []byte(raised.deleted))
-		return err
+		e := m.store.Edit()
+		e.RaiseStartInParts(id, start, m.partsOf([]byte(raised.deleted)))
+		return e.Commit()[0].Err
 	})
 }
 
@@ -405,15 +410,33 @@ func (m *machine) snapshots(t *rapid.T) (out []storage.Snapshot) {
 		if !ok || rapid.IntRange(0, 2).Draw(t, "no snapshot?") == 0 {
 			continue
 		}
-		out = append(out, storage.Snapshot{Log: id, Data: snapshotOf(l, l.end)})
+		parts := m.partsOf(snapshotOf(l, l.end))
+		out = append(out, storage.Snapshot{Log: id, EncodeParts: func() []storage.Part { return parts }})
 	}
 	return out
+}
+
+// idleProducersAt returns words that the snapshots at nearby offsets have in common.
+func idleProducersAt(offset record.Offset) string {
+	return fmt.Sprintf(" a%d b%d c%d", offset/3, offset/8, offset/20)
+}
+
+func (m *machine) partsOf(snapshot []byte) (parts []storage.Part) {
+	if !m.sharesParts {
+		return []storage.Part{{Data: snapshot}}
+	}
+	for i, word := range bytes.SplitAfter(snapshot, []byte(" ")) {
+		if parts = append(parts, storage.Part{Data: word}); i > 0 {
+			parts[i] = storage.SharedPart(word)
+		}
+	}
+	return parts
 }
 
 func snapshotOf(l modelLog, end record.Offset) []byte {
 	for _, b := range l.batches {
 		if b.NextOffset() == end && end > l.start {
-			return fmt.Appendf(nil, "%d %d", end, b.ProducerID())
+			return fmt.Appendf(nil, "%d %d%s", end, b.ProducerID(), idleProducersAt(end))
 		}
 	}
 	return fmt.Appendf(nil, "%d -1", end)

@@ -213,6 +213,9 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 		l := r.logs[id]
 		v := View{l.state}
 		rec := RecoveredLog{ID: id, View: v, Snapshot: l.snapshot.bytes()}
+		if parts := l.snapshot.parts(); slices.ContainsFunc(parts, Part.IsShared) {
+			rec.SnapshotParts = parts
+		}
 		// An incomplete log will be repaired in place, so it needs its producer state just as an intact one does.
 		if l.state.damage == nil || l.state.incomplete {
 			var err error

@@ -25,6 +25,7 @@ type replay struct {
 	marker    cleanMarker // zero unless hasMarker is set
 	hasMarker bool
 
+	shared     partSet // the shared parts of the checkpoint, and of the records so far
 	logs       map[LogID]*replayedLog
 	groups     int64 // journal groups applied
 	bytes      int64 // their total size
@@ -88,7 +89,7 @@ func newReplay(fsys vfs.FS, checkpointPayload []byte) (*replay, error) {
 	if err != nil {
 		return nil, asCheckpointDamage(err)
 	}
-	r.currentGroup.Number = c.lastGroup
+	r.currentGroup.Number, r.shared = c.lastGroup, c.shared
 	for _, l := range c.logs {
 		r.addLog(l)
 	}
@@ -141,6 +142,13 @@ func (r *replay) applyGroup(g journal.Group) error {
 		rec, err := decodeJournalRecord(b)
 		if err != nil {
 			return r.inconsistent(err.Error())
+		}
+		if rec.startParts != nil {
+			assert.Reached("storage: log start with shared parts replayed")
+			var complete bool
+			if rec.startParts, complete = r.shared.resolve(rec.startParts); !complete {
+				return r.inconsistent("log " + rec.log.String() + ": the checkpoint lacks a part of the snapshot at the log start")
+			}
 		}
 		if err := r.applyRecord(rec); err != nil {
 			return err
@@ -444,7 +452,7 @@ func (l *replayedLog) trimBatches() {
 func (l *replayedLog) applyStart(rec journalRecord) {
 	if rec.offset > l.state.start {
 		after, _ := l.state.withStartOffset(min(rec.offset, l.state.end))
-		l.advanceStart(after, rec.startSnapshot)
+		l.advanceStart(after, cmp.Or(snapshotOfParts(rec.startParts), encodedSnapshot(rec.startSnapshot)))
 	}
 }
 

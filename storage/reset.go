@@ -52,7 +52,7 @@ func (s *logSet) resetLog(rec journalRecord) *Log {
 	}
 	l.state = newLogState(s.newSegment(rec.log, rec.offset, rec.nextGeneration))
 	l.snapshot, l.snapshotEnd = encodedSnapshot(rec.startSnapshot), rec.offset
-	l.setStartSnapshot(rec.startSnapshot)
+	l.setStartSnapshot(l.snapshot)
 	l.watermark.offset = rec.offset
 	return l
 }

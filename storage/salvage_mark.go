@@ -118,5 +118,5 @@ func (e *Edits) Resume(id LogID) {
 	e.addChange(func() View {
 		l.clearSalvageMark()
 		return View{l.state}
-	}, journalRecord{kind: kindStart, segmentPos: segmentPos{log: id}, offset: l.state.start, startSnapshot: l.startSnapshot()})
+	}, journalRecord{kind: kindStart, segmentPos: segmentPos{log: id}, offset: l.state.start, startSnapshot: l.startSnapshot().bytes()})
 }

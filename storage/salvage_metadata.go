@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/journal"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -31,6 +32,7 @@ type salvageMetadata struct {
 	firstFile   journal.Seq // the journal file at which the checkpoint says replay starts
 	lastGroup   uint64      // the highest group number seen so far
 	generations compactedGenerations
+	shared      partSet // the shared parts that have been found so far
 }
 
 // logMetadata is what is known about one log.
@@ -106,7 +108,7 @@ func (s *salvageSource) isCompacted() bool { return s.seg.generation >= compacte
 // readSalvageMetadata reads the checkpoint, the journal and the file names, in that order. cause is the
 // corruption that Open would report in the first two, or nil if they are intact.
 func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageMetadata, error) {
-	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, indexInterval: cfg.IndexIntervalBytes}
+	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, shared: partSet{}, indexInterval: cfg.IndexIntervalBytes}
 	from, err := m.readCheckpoint(fsys, cause)
 	if err != nil {
 		return nil, err
@@ -136,13 +138,19 @@ func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journ
 	switch {
 	case errors.Is(err, fs.ErrNotExist) || isDamageError(err):
 		m.complete = cause == nil // without a cause, the directory has never been used
+		// The journal may refer to parts in whichever of the two files is intact.
+		for _, name := range []string{checkpointName, baseName} {
+			if payload, err := checkpoint.Read(tolerantFS{fsys}, name); err == nil {
+				m.shared.add(checkpointParts(payload))
+			}
+		}
 		return 0, nil
 	case errors.Is(err, errMalformedCheckpoint): // its checksum is right, so it comes from a newer release
 		return 0, fmt.Errorf("%s: %w", checkpointName, err)
 	case err != nil:
 		return 0, err
 	}
-	m.indexInterval = c.indexInterval
+	m.indexInterval, m.shared = c.indexInterval, c.shared
 	m.upgraded = s.upgraded
 	m.complete = true
 	m.lastGroup = c.lastGroup
@@ -166,7 +174,7 @@ func metadataOf(log *Log) *logMetadata {
 	l.generation = v.generation
 	l.compaction, l.watermark = v.compaction, log.watermark
 	l.snapshot, l.snapshotEnd = log.snapshot.bytes(), log.snapshotEnd
-	l.startSnapshot = log.startSnapshot()
+	l.startSnapshot = log.startSnapshot().bytes()
 	l.corrupt, l.mark = v.damage != nil, log.salvageMark()
 	for i := range v.numSegments() {
 		p := v.segmentAt(i)
@@ -252,6 +260,11 @@ func (m *salvageMetadata) applyGroup(g journal.Group) error {
 			return fmt.Errorf("journal group %d: %w; use the release that wrote it", g.Number, err)
 		}
 		m.upgraded = m.upgraded || rec.kind >= kindRoll // only upgraded stores write these kinds
+		if rec.startParts != nil {
+			assert.Reached("storage: log start with shared parts salvaged")
+			found, _ := m.shared.resolve(rec.startParts) // the snapshot is valid without the missing ones
+			rec.startSnapshot = joinParts(found)
+		}
 		m.applyRecord(rec)
 	}
 	return nil

@@ -101,8 +101,8 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err := journal.CreateEmpty(w.fs, stagingDir, seq, lastGroup+1); err != nil {
 		return err
 	}
-	payload := w.set.encodeLogs(nil, w.set.sortedLogIDs(), seq, lastGroup)
-	return checkpoint.WriteParts(w.fs, path.Join(stagingDir, checkpointName), payload.parts())
+	payload := w.set.encodeLogs(nil, w.set.sortedLogIDs(), seq, lastGroup, false)
+	return checkpoint.WriteParts(w.fs, path.Join(stagingDir, checkpointName), encodeCheckpoint(payload.parts()))
 }
 
 // replacedFiles lists the files of the old store that the new one does not use in place.
@@ -158,7 +158,7 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 		state:       state,
 		snapshot:    encodedSnapshot(meta.snapshot),
 		snapshotEnd: meta.snapshotEnd,
-		rare:        &rareLogState{startSnapshot: meta.startSnapshot},
+		rare:        &rareLogState{startSnapshot: encodedSnapshot(meta.startSnapshot)},
 	}
 	if meta.exact { // a missing group may have raised or lowered it
 		log.watermark = meta.watermark

@@ -71,17 +71,17 @@ func (sf *segmentFiles) applyTruncate(l *Log, r journalRecord) error {
 func (l *Log) revertTruncatedState() {
 	l.watermark.limit(l.state.end)
 	if l.snapshotEnd > l.state.end {
-		l.snapshot, l.snapshotEnd = encodedSnapshot(l.startSnapshot()), l.state.start
+		l.snapshot, l.snapshotEnd = l.startSnapshot(), l.state.start
 	}
 }
 
 // advanceStart installs a state with a higher log start offset, and the partition snapshot at that
 // offset.
-func (l *Log) advanceStart(after *logState, startSnapshot []byte) {
+func (l *Log) advanceStart(after *logState, startSnapshot *lazySnapshot) {
 	l.state = after
 	l.setStartSnapshot(startSnapshot)
 	if l.snapshotEnd < after.start {
-		l.snapshot, l.snapshotEnd = encodedSnapshot(startSnapshot), after.start
+		l.snapshot, l.snapshotEnd = startSnapshot, after.start
 	}
 }
 

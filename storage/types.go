@@ -154,6 +154,8 @@ type RecoveredLog struct {
 	// Watermark is the log's last saved high watermark, if HasWatermark is set.
 	Watermark    record.Offset
 	HasWatermark bool
+	// SnapshotParts is Snapshot in parts, if any of them is shared.
+	SnapshotParts []Part
 }
 
 // BatchInfo holds the fields of a batch from which producer state is built.
@@ -178,14 +180,21 @@ type Snapshot struct {
 	Data []byte
 	// Encode, unless it is nil, returns the data instead. The store calls it at most once, usually in FinishCheckpoint.
 	Encode func() []byte
+	// EncodeParts, unless it is nil, is like Encode and replaces it.
+	EncodeParts func() []Part
 }
 
 // Bytes returns the snapshot's data.
-func (s Snapshot) Bytes() []byte {
-	if s.Encode != nil {
-		return s.Encode()
+func (s Snapshot) Bytes() []byte { return joinParts(s.parts()) }
+
+func (s Snapshot) parts() []Part {
+	switch {
+	case s.EncodeParts != nil:
+		return s.EncodeParts()
+	case s.Encode != nil:
+		return plainParts(s.Encode())
 	}
-	return s.Data
+	return plainParts(s.Data)
 }
 
 // TimestampOffset is the result of a lookup by timestamp.

@@ -112,6 +112,8 @@ type RaiseStart struct {
 	Deleted []byte
 	// EncodeDeleted, unless it is nil, returns that snapshot instead when the job runs.
 	EncodeDeleted func() []byte
+	// EncodeDeletedParts, unless it is nil, is like EncodeDeleted and replaces it.
+	EncodeDeletedParts func() []storage.Part
 }
 
 func (RaiseStart) Lane() Lane       { return Logs }
@@ -119,7 +121,17 @@ func (j RaiseStart) String() string { return fmt.Sprintf("raise log=%s start=%d"
 func (j RaiseStart) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: logErrors, dropsSegments: true}
 }
-func (j RaiseStart) addTo(e *storage.Edits) { e.RaiseStart(j.Log, j.Start, j.Deleted) }
+func (j RaiseStart) addTo(e *storage.Edits) { j.raise(e) }
+
+// raise is addTo that returns the bytes of the snapshot that are journaled.
+func (j RaiseStart) raise(e *storage.Edits) int {
+	if j.EncodeDeletedParts != nil {
+		return e.RaiseStartInParts(j.Log, j.Start, j.EncodeDeletedParts())
+	}
+	deleted := storage.Snapshot{Data: j.Deleted, Encode: j.EncodeDeleted}.Bytes()
+	e.RaiseStart(j.Log, j.Start, deleted)
+	return len(deleted)
+}
 
 // Delete deletes a log. The next checkpoint removes its files.
 type Delete struct{ Log storage.LogID }

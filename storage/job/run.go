@@ -169,16 +169,12 @@ func commitEdits(store *storage.Store, jobs []Job) []Result {
 		if !ok || seen[e.spec().log] || bytes >= maxGroupBytes {
 			break
 		}
-		// Only a RaiseStart has a journal record of significant size.
-		if raise, ok := j.(RaiseStart); ok {
-			if raise.EncodeDeleted != nil {
-				raise.Deleted = raise.EncodeDeleted()
-			}
-			e = raise
-			bytes += len(raise.Deleted)
-		}
 		seen[e.spec().log] = true
-		e.addTo(edits)
+		if raise, ok := j.(RaiseStart); ok { // no other edit has a journal record of significant size
+			bytes += raise.raise(edits)
+		} else {
+			e.addTo(edits)
+		}
 	}
 	committed := edits.Commit()
 	results := make([]Result, len(committed))
