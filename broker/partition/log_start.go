@@ -43,8 +43,7 @@ func (dm *deletionManager) advanceStart(p *local.Partition, start record.Offset,
 		return
 	}
 	dm.startJobs[p] = logStartJobs{to: start, jobs: inFlight.jobs + 1}
-	// The job stores the producer state of the deleted batches, which can no longer be rebuilt from the log.
-	dm.table.submit(p, job.RaiseStart{Log: p.LogID(), Start: start, EncodeDeleted: snapshotBelow(p, start)}, out)
+	dm.table.submit(p, dm.table.raiseStartJob(p, start), out)
 }
 
 // deleteBelow makes a leader delete the records below start, in both tiers.

@@ -14,6 +14,13 @@ import (
 // defaultExpiryInterval is the default interval of producer expiry.
 const defaultExpiryInterval = 10 * time.Minute
 
+const (
+	// maxPackInterval is the longest interval at which idle producers are packed, and how long they must be idle for that.
+	maxPackInterval = 5 * time.Second
+	// minPackedToSave is how many producers of a partition must be packed to be worth a new snapshot.
+	minPackedToSave = 8
+)
+
 // maintenance runs retention, flushing, producer expiry and disk measurements. A timer that is off is clock.Never.
 type maintenance struct {
 	*local.Catalog
@@ -22,7 +29,8 @@ type maintenance struct {
 	fileDeleteDelay                   time.Duration // the broker's default
 	retentionInterval, expiryInterval time.Duration
 	retentionAt, expireAt, flushAt    clock.Instant
-	retention, expiry                 local.Sweep
+	packAt                            clock.Instant // not a timer: it is checked at every wake
+	retention, expiry, packing        local.Sweep
 
 	unstable          map[*local.Partition]bool // partitions that may have an open transaction
 	oldestTransaction time.Duration             // the age of the oldest one, as last measured
@@ -82,6 +90,9 @@ func (m *maintenance) wake(at Moment, out *Out) {
 	if at.Now >= m.expireAt {
 		m.expireProducers(at, out)
 	}
+	if at.Now >= m.packAt {
+		m.packProducers(at, out)
+	}
 	if at.Now >= m.retentionAt {
 		m.enforceRetention(at, out)
 	}
@@ -112,6 +123,34 @@ func (m *maintenance) expireProducers(at Moment, out *Out) {
 		return finished
 	}
 	m.StartSweep(&m.expiry, at, out)
+}
+
+// packProducers packs the idle producers. It runs at least as often as retention, whose deletions save the others in full.
+func (m *maintenance) packProducers(at Moment, out *Out) {
+	interval := min(maxPackInterval, m.retentionInterval)
+	m.packAt = at.Now.Add(interval)
+	if m.packing.Running() || interval == 0 {
+		return
+	}
+	var current *local.Partition
+	var next record.ProducerID // in current
+	m.packing.Visit = func(p *local.Partition, at Moment, _ *Out) (finished bool) {
+		if p != current {
+			current, next = p, math.MinInt64
+		}
+		at.Budget.Spend(1)
+		if p.OfflineErr != nil { // its producer state may lack batches, and must not replace the snapshot
+			return true
+		}
+		stamped := m.stampProducers(p, at)
+		var packed int
+		packed, next, finished = p.Producers.PackFrom(next, at.Now, interval, at.Budget.Spend)
+		if stamped || packed >= minPackedToSave {
+			m.MarkChanged(p)
+		}
+		return finished
+	}
+	m.StartSweep(&m.packing, at, out)
 }
 
 // StampProducers stores the wall time of each producer's last write, in the partitions that the first

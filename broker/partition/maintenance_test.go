@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -76,6 +77,29 @@ func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
 		}
 		if s.partition().OfflineErr = nil; s.table.catalog.Dirs[0].FileRemovalBlocked() {
 			t.Error("compaction does not resume after the repair")
+		}
+	}
+}
+
+// A log that is corrupt at startup has its snapshot, but not the batches after it. A new snapshot would hide those from a salvage.
+func TestPackingDoesNotReplaceTheSnapshotOfAnOfflineLog(t *testing.T) {
+	for _, corrupt := range []bool{false, true} {
+		s := newSingle(t)
+		for id := range record.ProducerID(minPackedToSave) {
+			s.produce("key", idempotent(id, 0))
+		}
+		s.table.StampProducers(s.at)
+		for _, res := range job.Run(s.jobs, []job.Job{job.BeginCheckpoint{Snapshots: s.table.Snapshots()}, job.FinishCheckpoint{}}) {
+			s.must(res.Err)
+		}
+		rec := s.start()
+		if corrupt {
+			rec.Damage = &storage.DamageError{}
+		}
+		s.assign(rec)
+		s.wait(1000)
+		if saved := len(s.table.Snapshots()) > 0; saved == corrupt {
+			t.Errorf("corrupt: %t, new snapshot: %t", corrupt, saved)
 		}
 	}
 }

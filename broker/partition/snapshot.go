@@ -7,9 +7,11 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -51,7 +53,7 @@ func (d dirLogs) takeSnapshots() []storage.Snapshot {
 			p.Saves |= local.SnapshotQueued
 			d.Changed = append(d.Changed, p)
 		default:
-			snapshots = append(snapshots, storage.Snapshot{Log: p.LogID(), Encode: snapshotOf(p)})
+			snapshots = append(snapshots, d.table.snapshotOf(p))
 		}
 	}
 	clear(dirty[len(d.Changed):])
@@ -83,17 +85,28 @@ func (t *Table) Touch(logs []storage.LogID) {
 }
 
 // snapshotOf captures the partition's state at the log end. The store encodes it, since there may be millions of producers.
-func snapshotOf(p *local.Partition) (encode func() []byte) {
+func (t *Table) snapshotOf(p *local.Partition) storage.Snapshot {
 	highWatermark, producers := p.Replica.HighWatermark(), p.Producers.Clone()
-	return func() []byte { return producers.AppendSnapshot(encodeSnapshot(highWatermark, nil)) }
+	if !t.sharesParts() {
+		return storage.Snapshot{Log: p.LogID(), Encode: func() []byte { return producers.AppendSnapshot(encodeSnapshot(highWatermark, nil)) }}
+	}
+	return storage.Snapshot{Log: p.LogID(), EncodeParts: func() []storage.Part { return producers.SnapshotParts(encodeSnapshot(highWatermark, nil)) }}
 }
 
-// snapshotBelow is snapshotOf for the snapshot to store when the log start offset advances to start: the producer state of
-// the batches that are about to be deleted.
-func snapshotBelow(p *local.Partition, start record.Offset) (encode func() []byte) {
-	producers := p.Producers.Clone()
-	return func() []byte { return encodeSnapshot(start, producers.SnapshotBelow(start)) }
+// raiseStartJob returns the job that advances the log start offset to start. It stores the producer state of the batches
+// that are about to be deleted, which can then no longer be rebuilt from the log.
+func (t *Table) raiseStartJob(p *local.Partition, start record.Offset) job.RaiseStart {
+	j, producers := job.RaiseStart{Log: p.LogID(), Start: start}, p.Producers.Clone()
+	if t.sharesParts() {
+		j.EncodeDeletedParts = func() []storage.Part { return producers.SnapshotPartsBelow(encodeSnapshot(start, nil), start) }
+	} else {
+		j.EncodeDeleted = func() []byte { return encodeSnapshot(start, producers.SnapshotBelow(start)) }
+	}
+	return j
 }
+
+// sharesParts reports whether the feature level allows the store to save idle producers as shared parts.
+func (t *Table) sharesParts() bool { return t.catalog.Image.FeatureLevel() >= metadata.LevelWatermark }
 
 func encodeSnapshot(highWatermark record.Offset, producers []byte) []byte {
 	out := make([]byte, 0, snapshotHeaderBytes+len(producers))
@@ -103,16 +116,16 @@ func encodeSnapshot(highWatermark record.Offset, producers []byte) []byte {
 }
 
 // decodeSnapshot decodes a snapshot into the producer state and the high watermark. The latter is 0 for an empty
-// snapshot, and for version 1.
-func decodeSnapshot(b []byte, now clock.Instant) (producer.State, record.Offset, error) {
+// snapshot, and for version 1. If the snapshot is in parts, b is the first.
+func decodeSnapshot(b []byte, now clock.Instant, more ...storage.Part) (producer.State, record.Offset, error) {
 	switch {
 	case len(b) == 0 || b[0] == snapshotProducersOnlyVersion:
-		state, err := producer.Restore(b, now)
+		state, err := producer.RestoreParts(b, more, now)
 		return state, 0, err
 	case b[0] != snapshotVersion || len(b) < snapshotHeaderBytes:
 		return producer.State{}, 0, fmt.Errorf("%w: version %d in %d bytes", producer.ErrSnapshot, b[0], len(b))
 	}
-	state, err := producer.Restore(b[snapshotHeaderBytes:], now)
+	state, err := producer.RestoreParts(b[snapshotHeaderBytes:], more, now)
 	return state, record.Offset(binary.BigEndian.Uint64(b[1:])), err
 }
 
@@ -120,7 +133,11 @@ func decodeSnapshot(b []byte, now clock.Instant) (producer.State, record.Offset,
 // high watermark is above those if it was taken at a log start, below which the log has since been truncated.
 // The watermark that the log has saved is usually newer than the snapshot's.
 func decodeRecovered(rec *storage.RecoveredLog, now clock.Instant) (producer.State, record.Offset, error) {
-	state, highWatermark, err := decodeSnapshot(rec.Snapshot, now)
+	parts := rec.SnapshotParts
+	if len(parts) == 0 {
+		parts = []storage.Part{{Data: rec.Snapshot}}
+	}
+	state, highWatermark, err := decodeSnapshot(parts[0].Data, now, parts[1:]...)
 	if len(rec.After) > 0 {
 		highWatermark = min(highWatermark, max(rec.After[0].BaseOffset, rec.View.Start()))
 	}

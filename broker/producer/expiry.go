@@ -22,7 +22,11 @@ func (s *State) Expire(before clock.Instant) {
 func (s *State) ExpireFrom(
 	first record.ProducerID, before clock.Instant, restoredBefore record.Timestamp, more func() bool,
 ) (next record.ProducerID, done bool) {
-	var expired []slot
+	type idleProducer struct {
+		id  record.ProducerID
+		end record.Offset
+	}
+	var expired []idleProducer
 	done = true
 	proceed := true
 	for id, e := range s.producers.from(first) {
@@ -31,12 +35,12 @@ func (s *State) ExpireFrom(
 			break
 		}
 		if e.lastActive < before || e.restoredWrite != 0 && e.restoredWrite < restoredBefore {
-			expired = append(expired, slot{id, e})
+			expired = append(expired, idleProducer{id, e.end()})
 		}
 		proceed = more()
 	}
 	for _, x := range expired {
-		s.expire(x.id, x.entry)
+		s.expire(x.id, x.end)
 	}
 	if done {
 		maps.DeleteFunc(s.rejected, func(_ record.ProducerID, r rejectedBatch) bool { return r.rejectedAt < before })
@@ -62,10 +66,10 @@ func (s *State) ExpireRestored(wall record.Timestamp, idle time.Duration) {
 	s.ExpireFrom(math.MinInt64, math.MinInt64, wall-record.Timestamp(idle.Milliseconds()), func() bool { return true })
 }
 
-// expire forgets a producer, unless it has an open transaction.
-func (s *State) expire(id record.ProducerID, e *producerEntry) {
+// expire forgets a producer whose last write ends at end, unless it has an open transaction.
+func (s *State) expire(id record.ProducerID, end record.Offset) {
 	if s.openTransaction(id) == nil {
-		s.producers.expiredBelow = max(s.producers.expiredBelow, e.end())
+		s.producers.expiredBelow = max(s.producers.expiredBelow, end)
 		s.producers.remove(id)
 	}
 }
@@ -86,6 +90,6 @@ func (s *State) AddCopied(b Batch, expiredBelow record.Offset, now clock.Instant
 	s.Add(b, now)
 	if b.ID != record.NoProducer && b.Next <= expiredBelow {
 		assert.Reached("producer: follower copies a batch that is older than the expiry")
-		s.expire(b.ID, s.producers.get(b.ID))
+		s.expire(b.ID, s.producers.get(b.ID).end())
 	}
 }

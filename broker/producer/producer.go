@@ -83,6 +83,7 @@ type producerEntry struct {
 	markers    []marker
 	lastActive clock.Instant // monotonic time of the last write, or of the restart if it has not written since
 	trimmed    bool          // the log may have older batches of this producer than those above
+	unpackings uint8         // how often it has left a run, up to maxUnpackings
 
 	// restoredWrite is the wall time of the last write, if a snapshot had it and the producer has not written since.
 	restoredWrite record.Timestamp
@@ -99,6 +100,23 @@ func (e *producerEntry) lastBatch() batchMetadata {
 
 func (e *producerEntry) epoch() record.ProducerEpoch {
 	return max(e.lastBatch().epoch, e.lastMarker().epoch)
+}
+
+// start returns the offset of the first batch or marker that the entry has.
+func (e *producerEntry) start() record.Offset {
+	start := record.Offset(math.MaxInt64)
+	if len(e.batches) > 0 {
+		start = e.batches[0].baseOffset
+	}
+	if len(e.markers) > 0 {
+		start = min(start, e.markers[0].offset)
+	}
+	return start
+}
+
+// hasExcess reports whether trim would drop something if everything were committed.
+func (e *producerEntry) hasExcess() bool {
+	return len(e.batches) > MaxCachedBatches || len(e.markers) > 1
 }
 
 // end returns the offset after the producer's last batch or marker.
@@ -185,7 +203,7 @@ func (s *State) SetHighWatermark(end record.Offset) {
 // Trim trims all producers. Add trims only the producer that writes, so an idle one keeps batches that have
 // been committed since its last write.
 func (s *State) Trim() {
-	for _, id := range s.producers.matching(func(e *producerEntry) bool { return len(e.batches) > MaxCachedBatches || len(e.markers) > 1 }) {
+	for _, id := range matching(s.producers.all(), (*producerEntry).hasExcess) {
 		s.producers.edit(id).trim(s.highWatermark)
 	}
 }
@@ -197,7 +215,7 @@ func (s *State) TrimRebuilt(from record.Offset) {
 		older := len(e.batches) - MaxCachedBatches
 		return older >= 0 && e.batches[older].baseOffset >= from
 	}
-	for _, id := range s.producers.matching(mayHaveGaps) {
+	for _, id := range matching(s.producers.above(from), mayHaveGaps) {
 		e := s.producers.edit(id)
 		e.batches, e.trimmed = slices.Delete(e.batches, 0, len(e.batches)-MaxCachedBatches), true
 	}
@@ -224,7 +242,7 @@ func (e *producerEntry) trim(highWatermark record.Offset) {
 // that state needs batches that were already trimmed. The caller must then rebuild the state from the log
 // instead of calling Truncate.
 func (s *State) CanTruncate(end record.Offset) bool {
-	for _, e := range s.producers.all() {
+	for _, e := range s.producers.above(end) {
 		kept, _ := e.below(end)
 		losesBatches := len(kept) < len(e.batches)
 		// The producer would be left with too few batches, although the log may have older ones.
@@ -239,7 +257,7 @@ func (s *State) CanTruncate(end record.Offset) bool {
 
 // HasMarkerFrom reports whether a producer has a transaction marker at or after an offset.
 func (s *State) HasMarkerFrom(offset record.Offset) bool {
-	for _, e := range s.producers.all() {
+	for _, e := range s.producers.above(offset) {
 		if _, earlier := e.below(offset); len(earlier) < len(e.markers) {
 			return true
 		}
@@ -253,7 +271,7 @@ func (s *State) Truncate(end record.Offset) {
 	if s.producers != nil {
 		s.producers.expiredBelow = min(s.producers.expiredBelow, end)
 	}
-	for _, id := range s.producers.matching(func(e *producerEntry) bool { return e.end() > end }) {
+	for _, id := range matching(s.producers.above(end), func(e *producerEntry) bool { return e.end() > end }) {
 		e := s.producers.edit(id)
 		e.batches, e.markers = e.below(end)
 		if len(e.batches)+len(e.markers) == 0 {

@@ -128,7 +128,7 @@ func (s *State) setRejected(id record.ProducerID, r rejectedBatch) {
 // Rollback undoes the batches past end after the disk has rejected them. A producer that is left without
 // batches is recorded as rejected, so that it must retry its first one.
 func (s *State) Rollback(end record.Offset) {
-	for id, e := range s.producers.all() {
+	for id, e := range s.producers.above(end) {
 		if batches, markers := e.below(end); len(batches)+len(markers) == 0 && len(e.batches) > 0 {
 			s.setRejected(id, rejectedBatch{e.batches[0].epoch, e.batches[0].firstSequence, e.lastActive, AnyConnection})
 		}

@@ -13,6 +13,7 @@ func TestRecoveryResultKeepsEveryField(t *testing.T) {
 	log := storage.RecoveredLog{
 		ID: storage.LogID{Partition: 1}, Snapshot: []byte{1}, After: []storage.BatchInfo{{LastOffset: 1}},
 		Damage: damage, Unread: true, TailLost: true, Incomplete: true, Watermark: 1, HasWatermark: true,
+		SnapshotParts: []storage.Part{{Data: []byte{1}}, storage.SharedPart([]byte{2})},
 	}
 	want := &storage.Recovered{
 		QuorumDamage: damage, QuorumBackup: "backup", Logs: []storage.RecoveredLog{log}, Quorum: [][]byte{{1}},

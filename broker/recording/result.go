@@ -214,6 +214,7 @@ func (c *coder) recovered(p **storage.Recovered) {
 		c.boolean(&l.Incomplete)
 		number(c, &l.Watermark)
 		c.boolean(&l.HasWatermark)
+		list(c, &l.SnapshotParts, c.part)
 	})
 	list(c, &r.Quorum, c.quorumRecord)
 	c.optionalDamage(&r.QuorumDamage)
@@ -225,6 +226,15 @@ func (c *coder) recovered(p **storage.Recovered) {
 	number(c, &r.Bytes)
 	number(c, &r.Spares)
 	c.boolean(&r.Missing) // the directory was empty
+}
+
+func (c *coder) part(p *storage.Part) {
+	isShared := p.IsShared()
+	c.bytes(&p.Data)
+	c.boolean(&isShared)
+	if c.decoding && isShared {
+		*p = storage.SharedPart(p.Data)
+	}
 }
 
 func (c *coder) batchInfo(b *storage.BatchInfo) {

@@ -194,7 +194,7 @@ func (c *checkpointer) begin(level metadata.FeatureLevel, at component.Moment) {
 	c.appendedBytes, c.appendCount, c.replayCostBytes, c.rewriteBytes = 0, 0, 0, 0
 	c.lastBegun++
 	snapshots := c.collectSnapshots(level, at)
-	var options storage.CheckpointOptions
+	options := storage.CheckpointOptions{ShareLists: level >= metadata.LevelWatermark}
 	if level >= metadata.LevelFileReuse {
 		options.MinBaseBytes = max(c.intervalBytes/incrementalIntervalFraction, 1)
 		options.Reuse = c.dir.reusePolicy(at.Now)

@@ -1,0 +1,187 @@
+package producer
+
+import (
+	"bytes"
+	"math"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+const second = clock.Instant(time.Second)
+
+// packAll packs the producers that have been idle for a second, in slices of the given amount of work.
+func packAll(s *State, now clock.Instant, sliceItems int) {
+	for next, done := record.ProducerID(math.MinInt64), false; !done; {
+		left := sliceItems
+		_, next, done = s.PackFrom(next, now, time.Second, func(items int) bool { left -= items; return left > 0 })
+	}
+}
+
+// idleProducers returns a packed state, in which each producer has written one batch.
+func idleProducers(n record.Offset) *State {
+	s := &State{}
+	for i := range n {
+		s.Add(Batch{ID: record.ProducerID(i), Base: i, Next: i + 1}, 0)
+	}
+	s.SetHighWatermark(n)
+	s.StampLastWrites(second, 1e6)
+	packAll(s, second, math.MaxInt)
+	return s
+}
+
+func TestPackingChangesNoAnswer(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var plain, packed State
+		var log []Batch
+		var now clock.Instant
+		wallAtZero := record.Timestamp(1e9)
+		clones := map[*State][]byte{}
+		end := func() record.Offset { return record.Offset(len(log)) }
+		both := func(f func(*State)) { f(&plain); f(&packed) }
+		stamp := func(s *State) { s.StampLastWrites(now, wallAtZero+record.Timestamp(now.Sub(0).Milliseconds())) }
+		transactional := rapid.Bool().Draw(t, "transactional")
+		t.Repeat(map[string]func(*rapid.T){
+			"add": func(t *rapid.T) {
+				first, step := rapid.IntRange(0, 200).Draw(t, "first"), rapid.IntRange(0, 3).Draw(t, "step")
+				b := Batch{Transactional: transactional && rapid.Bool().Draw(t, "in a transaction")}
+				b.IsMarker = b.Transactional && rapid.Bool().Draw(t, "marker")
+				for i := range rapid.SampledFrom([]int{1, 7, 150}).Draw(t, "batches") {
+					b.ID, b.Base, b.Next = record.ProducerID(first+i*step), end(), end()+1
+					b.First, b.Last, b.AppendTime = record.Sequence(b.Base), record.Sequence(b.Base), record.Timestamp(b.Next)
+					both(func(s *State) { s.Add(b, now) })
+					log = append(log, b)
+				}
+			},
+			"pack": func(t *rapid.T) {
+				now += clock.Instant(rapid.SampledFrom([]int{1, 100}).Draw(t, "seconds")) * second
+				both(func(s *State) { s.SetHighWatermark(end()); s.Trim(); stamp(s) })
+				packAll(&packed, now, rapid.SampledFrom([]int{1, 70, 1000}).Draw(t, "slice"))
+			},
+			"truncate": func(t *rapid.T) {
+				to := record.Offset(rapid.IntRange(0, len(log)).Draw(t, "end"))
+				if plain.CanTruncate(to) != packed.CanTruncate(to) || plain.HasMarkerFrom(to) != packed.HasMarkerFrom(to) {
+					t.Fatal("the states differ on a truncation")
+				}
+				if plain.CanTruncate(to) {
+					both(func(s *State) { s.Rollback(to) })
+					log = log[:to]
+				}
+			},
+			"step the clock": func(*rapid.T) { wallAtZero += 2 * maxClockStepMillis },
+			"expire":         func(*rapid.T) { both(func(s *State) { s.Expire(now - 150*second) }) },
+			"clone":          func(*rapid.T) { clones[packed.Clone()] = packed.Snapshot() },
+			"restart": func(t *rapid.T) {
+				var err error
+				if plain, err = Restore(plain.Snapshot(), now); err != nil {
+					t.Fatal(err)
+				}
+				parts := packed.SnapshotParts(nil)
+				if packed, err = RestoreParts(parts[0].Data, parts[1:], now); err != nil {
+					t.Fatal(err)
+				}
+			},
+			"": func(t *rapid.T) {
+				start := record.Offset(rapid.IntRange(0, len(log)).Draw(t, "start"))
+				switch {
+				case !bytes.Equal(plain.Snapshot(), packed.Snapshot()):
+					t.Fatal("the snapshots differ")
+				case !bytes.Equal(plain.SnapshotBelow(start), packed.SnapshotBelow(start)):
+					t.Fatal("the snapshots at the log start differ")
+				case plain.Len() != packed.Len(), !slices.Equal(plain.Active(), packed.Active()):
+					t.Fatal("the producers differ")
+				case plain.ExpiredBelow() != packed.ExpiredBelow(), !reflect.DeepEqual(plain.rejected, packed.rejected):
+					t.Fatal("the expired or rejected producers differ")
+				}
+				for _, b := range log[start:min(start+20, end())] {
+					base, _, err := plain.Check(b, false)
+					if got, _, gotErr := packed.Check(b, false); got != base || (gotErr == nil) != (err == nil) {
+						t.Fatalf("a retry of %+v gets %d and %v, want %d and %v", b, got, gotErr, base, err)
+					}
+					if err == nil && base >= 0 && plain.AppendTime(b.ID, base) != packed.AppendTime(b.ID, base) {
+						t.Fatalf("a retry of %+v gets another append time", b)
+					}
+				}
+			},
+		})
+		for clone, want := range clones {
+			if !bytes.Equal(clone.Snapshot(), want) {
+				t.Fatal("a clone differs from the state at the time of the copy")
+			}
+		}
+	})
+}
+
+func TestSnapshotIsValidWithoutItsSharedParts(t *testing.T) {
+	s := idleProducers(200)
+	s.Add(Batch{ID: 100, First: 1, Last: 1, Base: 200, Next: 201}, second)
+	parts := slices.DeleteFunc(s.SnapshotPartsBelow(nil, 201), storage.Part.IsShared)
+	got, err := Restore(join(parts), 0)
+	if err != nil || got.Len() != 1 || got.Active()[0].ID != 100 {
+		t.Errorf("restored %v, %v, want only the producer that is not idle", got.Active(), err)
+	}
+}
+
+func TestAbortedTransactionsAreShared(t *testing.T) {
+	s := idleProducers(100)
+	for end := record.Offset(100); end < 2100; end += 2 {
+		s.Add(Batch{ID: 50, Base: end, Next: end + 1, Transactional: true}, second)
+		s.Add(Batch{ID: 50, Base: end + 1, Next: end + 2, Transactional: true, IsMarker: true}, second)
+		s.SetHighWatermark(end + 2)
+		parts := s.SnapshotParts(nil)
+		got, err := RestoreParts(parts[0].Data, parts[1:], 0)
+		if err != nil || got.Len() != 100 || !reflect.DeepEqual(got.Aborted(), s.Aborted()) {
+			t.Fatalf("restored %d producers and %d aborted transactions at %d: %v", got.Len(), len(got.Aborted().Entries), end, err)
+		}
+	}
+	s.StampLastWrites(second, 1e6)
+	packAll(s, 10*second, math.MaxInt)
+	if plain := join(slices.DeleteFunc(s.SnapshotParts(nil), storage.Part.IsShared)); len(plain) > 200*abortedBytes {
+		t.Errorf("%d bytes are not shared", len(plain))
+	}
+}
+
+func TestRegularProducerStaysUnpacked(t *testing.T) {
+	s, packings := idleProducers(1), 0
+	for i := range record.Offset(20) {
+		now := clock.Instant(i+1) * 10 * second
+		s.Add(Batch{Base: i + 1, Next: i + 2}, now)
+		s.SetHighWatermark(i + 2)
+		s.StampLastWrites(now, 1e6)
+		packAll(s, now+9*second, math.MaxInt)
+		packings += s.producers.packed
+	}
+	if packings != 1 {
+		t.Errorf("packed %d more times, want once", packings)
+	}
+}
+
+func FuzzRestoreParts(f *testing.F) {
+	parts := idleProducers(maxRunProducers + 2).SnapshotParts(nil)
+	f.Add(parts[0].Data, parts[1].Data, parts[2].Data)
+	f.Add(parts[0].Data, parts[2].Data, parts[1].Data)
+	f.Add(twoTransactions().Snapshot(), []byte{}, []byte{})
+	f.Fuzz(func(t *testing.T, first, shared, last []byte) {
+		s, err := RestoreParts(first, []storage.Part{storage.SharedPart(shared), {Data: last}}, 0)
+		if err != nil {
+			return
+		}
+		want, err := Restore(slices.Concat(first, shared, last), 0)
+		if err != nil || want.Hash(1<<62) != s.Hash(1<<62) || want.Len() != s.Len() {
+			t.Fatalf("the concatenation restores another state: %v", err)
+		}
+		for _, a := range want.Active() {
+			s.producers.remove(a.ID)
+		}
+		if s.Len() != 0 {
+			t.Fatalf("%d producers cannot be found", s.Len())
+		}
+	})
+}
