@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -39,7 +38,7 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 	}
 	for _, override := range overrides {
 		key, value, ok := strings.Cut(override, "=")
-		if !ok {
+		if !ok || strings.ContainsAny(key, ": \t") { // such a key may end with a secret
 			return nil, Usage("-X: want key=value")
 		}
 		if key = canonicalKey(key); !isClientProperty(key) {
@@ -64,6 +63,9 @@ func (c clientConfig) readFile(file string) error {
 	entries, err := properties.Parse(f, file)
 	written := map[string]string{}
 	for _, e := range entries {
+		if name, value, ok := strings.Cut(e.Value, "="); ok && e.Key == "export" { // a shell's variable may name a cluster
+			e.Key, e.Value = "export "+name, value
+		}
 		written[e.Key] = e.Value
 		key := canonicalKey(e.Key)
 		// Beside an alias that the Java client ignores, its own key wins.
@@ -73,7 +75,7 @@ func (c clientConfig) readFile(file string) error {
 		case !isShadowed:
 			c[key] = e.Value
 		case key == serversKey && !slices.Equal(c.bootstrapServers(), clientConfig{key: e.Value}.bootstrapServers()):
-			return fmt.Errorf("%s: %s differs from %s; remove one of them", e.Position, e.Key, key) // librdkafka takes the last
+			c[serversKey], c[conflictingServersKey] = "", e.Key // librdkafka takes the last
 		}
 	}
 	return err

@@ -53,6 +53,7 @@ func TestFileDecidesTheCluster(t *testing.T) {
 		{"metadata.broker.list=a:1", "-X bootstrap.servers=" + other, other},
 		{"metadata.broker.list=a:1", "--brokers " + other, other},
 		{"bootstrap.controllers=a:1", "--brokers " + other, other},
+		{"bootstrap.servers=a:1\nmetadata.broker.list=b:1", "--brokers " + other, other},
 		{"bootstrap.controllers=a:1\nbootstrap.servers=" + other, "", other},
 		{"acks=all", "", defaultBroker},
 		{"zookeeper.connect=localhost:2181", "", defaultBroker},
@@ -64,6 +65,7 @@ func TestFileDecidesTheCluster(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"bootstrap.servers=a:1\nmetadata.broker.list=" + other: "metadata.broker.list differs from bootstrap.servers",
+		"export KAFKA_BROKERS=a:1\nexport DEBUG=1":             "export KAFKA_BROKERS is not supported",
 		"bootstrap.controllers=a:1":                            "bootstrap.controllers is not supported: name the brokers with bootstrap.servers or --brokers",
 		"zookeeper.connect=zk:2181":                            "zookeeper.connect",
 		"bootstrap.server=" + other:                            "bootstrap.server is",
@@ -74,6 +76,18 @@ func TestFileDecidesTheCluster(t *testing.T) {
 	} {
 		if got := runOffline(t, file); got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, want) {
 			t.Errorf("%q: got %+v, want only an error with %q", file, got, want)
+		}
+	}
+}
+
+func TestMisplacedSecretIsNotQuoted(t *testing.T) {
+	for file, flag := range map[string]string{
+		"bootstrap.servers=Endpoint=sb://a/;SharedAccessKey=SECRET=": "-Xclient.id=a",
+		"bootstrap.servers=key:SECRET@a:1":                           "-Xclient.id=a",
+		"bootstrap.servers=a:1":                                      "-Xsasl.password:SECRET=",
+	} {
+		if got := runOffline(t, file, flag); got.code != ExitUsage || strings.Contains(got.stderr, "SECRET") {
+			t.Errorf("%q %s: got %+v, want a usage error without the secret", file, flag, got)
 		}
 	}
 }

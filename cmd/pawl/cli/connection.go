@@ -58,6 +58,10 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 	}
 	a.warnOfIgnoredKeys(a.config)
 	a.brokers = a.seeds()
+	mayBeAddress := func(s string) bool { return !strings.ContainsAny(s, "@;=") }
+	if !slices.ContainsFunc(a.brokers, mayBeAddress) { // a later error would quote the secret
+		return Usage("the brokers must be given as host:port; put a user, a password or a connection string in sasl.username and sasl.password")
+	}
 	if flag := a.targetFlag(cmd); flag != "" {
 		a.rewriteAdvice = addTarget(cmd.Root(), flag, a.args...)
 		a.Err = terminal.Rewritten(a.Err, a.rewriteAdvice)
