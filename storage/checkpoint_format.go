@@ -50,7 +50,8 @@ func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last ui
 	for _, id := range ids {
 		size += s.logs[id].state.estimateCheckpointBytes()
 	}
-	p := &checkpointPayload{fields: append(append(make([]byte, 0, size), prefix...), header...), snapshots: make([]placedSnapshots, 0, len(ids)), sharesLists: shareLists}
+	fields := append(append(make([]byte, 0, size), prefix...), header...)
+	p := &checkpointPayload{fields: fields, snapshots: make([]placedSnapshots, 0, len(ids)), sharesLists: shareLists}
 	for _, id := range ids {
 		p.addLog(s.logs[id])
 		if version >= checkpointVersion {
