@@ -188,7 +188,7 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 		f.table.repairer.Forget(p)
 		p.EnsureRare().FalseAlarms = 0 // read failures that turned out not to be corruption
 	}
-	p.View = res.View
+	p.View, f.table.maintenance.hasUnpacked = res.View, true
 	var replicaOut replica.Out
 	p.Replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &replicaOut)
 	f.MarkChanged(p)

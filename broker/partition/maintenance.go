@@ -30,6 +30,7 @@ type maintenance struct {
 	retentionInterval, expiryInterval time.Duration
 	retentionAt, expireAt, flushAt    clock.Instant
 	packAt                            clock.Instant // not a timer: it is checked at every wake
+	hasUnpacked                       bool          // some partition may have a producer that is not packed
 	retention, expiry, packing        local.Sweep
 
 	unstable          map[*local.Partition]bool // partitions that may have an open transaction
@@ -129,9 +130,10 @@ func (m *maintenance) expireProducers(at Moment, out *Out) {
 func (m *maintenance) packProducers(at Moment, out *Out) {
 	interval := min(maxPackInterval, m.retentionInterval)
 	m.packAt = at.Now.Add(interval)
-	if m.packing.Running() || interval == 0 {
+	if m.packing.Running() || interval == 0 || !m.hasUnpacked || !m.CleanupEnabled() {
 		return
 	}
+	m.hasUnpacked = false
 	var current *local.Partition
 	var next record.ProducerID // in current
 	m.packing.Visit = func(p *local.Partition, at Moment, _ *Out) (finished bool) {
@@ -140,6 +142,7 @@ func (m *maintenance) packProducers(at Moment, out *Out) {
 		}
 		at.Budget.Spend(1)
 		if p.OfflineErr != nil { // its producer state may lack batches, and must not replace the snapshot
+			m.hasUnpacked = m.hasUnpacked || !p.Producers.IsPacked()
 			return true
 		}
 		stamped := m.stampProducers(p, at)
@@ -148,6 +151,7 @@ func (m *maintenance) packProducers(at Moment, out *Out) {
 		if stamped || packed >= minPackedToSave {
 			m.MarkChanged(p)
 		}
+		m.hasUnpacked = m.hasUnpacked || finished && !p.Producers.IsPacked()
 		return finished
 	}
 	m.StartSweep(&m.packing, at, out)

@@ -103,3 +103,19 @@ func TestPackingDoesNotReplaceTheSnapshotOfAnOfflineLog(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleNodeStopsLookingForProducersToPack(t *testing.T) {
+	s := newSingle(t)
+	for sequence := range record.Sequence(2) {
+		s.produce("key", idempotent(1, sequence))
+		for range 20 {
+			s.wait(maxPackInterval.Milliseconds())
+		}
+		if !s.partition().Producers.IsPacked() {
+			t.Fatal("the idle producer is not packed")
+		}
+		if s.table.maintenance.hasUnpacked {
+			t.Error("the sweep goes on")
+		}
+	}
+}

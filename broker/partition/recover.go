@@ -21,7 +21,7 @@ func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Mo
 	state, highWatermark, err := decodeRecovered(rec, at.Now)
 	p.Replica = *replica.New(rec.View.Start(), rec.View.End(), highWatermark, epochsOf(rec.View))
 	if err == nil {
-		p.Producers = state
+		p.Producers, t.maintenance.hasUnpacked = state, true
 		replayProducers(&p.Producers, rec.View, rec.After, p.Replica.HighWatermark(), at.Now)
 		t.propagateHighWatermark(p)
 	}

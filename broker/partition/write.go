@@ -245,6 +245,7 @@ func (pw *writer) appendDone(j *job.Append, res *job.Result, at Moment, out *Out
 func (pw *writer) newWrite(p *local.Partition, batches []record.Batch, source storage.Compaction, at Moment) storage.Write {
 	pw.table.live.countAppend(p, batches, at.Now)
 	pw.table.watermarks.beforeAppend(p, at.Now)
+	pw.table.maintenance.hasUnpacked = true
 	cfg := &p.Topic.Config
 	from, to := batches[0].BaseOffset(), p.Replica.LogEnd()
 	state := p.View.Compaction()

@@ -32,6 +32,7 @@ type run struct {
 	part      storage.Part     // the producers' entries in a snapshot
 	producers []packedProducer // in the same order, which is ascending by id
 	version   byte             // of that snapshot
+	allocated int              // how many producers the arrays behind part and producers hold
 	// All batches and markers are in [start, end).
 	start, end record.Offset
 	// clockOffset is the producerSet.clockOffset with which the times in part were computed, or 0 if they were restored.
@@ -50,7 +51,7 @@ type packedProducer struct {
 }
 
 func newRun(version byte, producers int) *run {
-	return &run{version: version, start: math.MaxInt64, producers: make([]packedProducer, 0, producers)}
+	return &run{version: version, allocated: producers, start: math.MaxInt64, producers: make([]packedProducer, 0, producers)}
 }
 
 // add describes the next entry of the run's part.
@@ -90,10 +91,15 @@ func (r *run) unpack(i, pos int, e *producerEntry) {
 	}
 }
 
-// slice returns a run of the producers with the indexes [from, to).
+// slice returns a run of the producers with the indexes [from, to). A small one is a copy, so that it does not keep the
+// memory of the others.
 func (r *run) slice(from, to int) *run {
 	part := *r
-	part.part, part.producers = storage.SharedPart(r.part.Data[r.position(from):r.position(to)]), r.producers[from:to]
+	data, producers := r.part.Data[r.position(from):r.position(to)], r.producers[from:to]
+	if 2*len(producers) < r.allocated {
+		data, producers, part.allocated = slices.Clone(data), slices.Clone(producers), len(producers)
+	}
+	part.part, part.producers = storage.SharedPart(data), producers
 	return &part
 }
 
@@ -108,6 +114,9 @@ func (ps *producerSet) clockOffset() record.Timestamp {
 	return ps.stampedWall - record.Timestamp(ps.stampedAt.Sub(0).Milliseconds())
 }
 
+// IsPacked reports whether PackFrom has nothing left to pack.
+func (s *State) IsPacked() bool { return s.producers == nil || s.producers.unpacked == 0 }
+
 // PackFrom packs the producers that have been idle for the given time, which changes only what they cost. It visits the
 // producers from an id on, and calls more with the amount of each piece of work. It returns how many it has packed, and
 // where to continue unless it is done. A producer is packed only after StampLastWrites has dated its last write.
@@ -115,7 +124,7 @@ func (s *State) PackFrom(
 	first record.ProducerID, now clock.Instant, idle time.Duration, more func(items int) bool,
 ) (packed int, next record.ProducerID, done bool) {
 	ps := s.producers
-	if ps == nil || ps.unpacked == 0 {
+	if s.IsPacked() {
 		return 0, 0, true
 	}
 	version := s.snapshotVersion()
