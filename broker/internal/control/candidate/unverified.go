@@ -21,7 +21,7 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 		candidates = rs.reported(image, p, p.LastKnownELR)
 	}
 	trustsCandidates := wait == 0 && !unsynced // the operator's choice
-	ineligible := p.Replicas // an absent ELR member that is starting gets the same time to report
+	ineligible := p.Replicas                   // an absent ELR member that is starting gets the same time to report
 	if !unsynced {
 		ineligible = slices.DeleteFunc(slices.Clone(p.Replicas), func(n metadata.NodeID) bool { return trustsCandidates || slices.Contains(p.ELR, n) })
 	}
