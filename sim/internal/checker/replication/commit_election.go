@@ -144,7 +144,7 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 	isIntact := func(node metadata.NodeID) bool { return !c.excusesFaultyDisk(node) }
 	// An old copy may win or lose the comparison of unsynced logs. The model sees no lost tail while a log awaits its journal.
 	hasOldCopy := c.documentedLossAllowed && slices.ContainsFunc(c.nodes, func(n *nodeState) bool { return n.altered })
-	hasUnseenLoss := leader.node.volumeWasHidden && leader.node.dirs[leader.dir].unsyncedMayBeLost
+	hasUnseenLoss := leader.loss.tailUnknown
 	isExplained := leader.loss.tailLost || newEra.quorumLostTail || hasOldCopy || hasUnseenLoss
 	if !isExplained || slices.ContainsFunc(newEra.alternatives, isIntact) {
 		c.Violate("unsynced records survive while a replica has them",

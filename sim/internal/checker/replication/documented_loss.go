@@ -39,7 +39,10 @@ func (c *commitChecker) losesUnsynced(name history.Partition, old, p *metadata.P
 		return false
 	}
 	isLost, holders := c.firstLoss(p)
-	return isLost && len(holders) == 0
+	hasUnseenLoss := func(node metadata.NodeID) bool {
+		return c.nodes[node-1].replica(storage.LogID{Topic: p.Topic, Partition: p.Index}).loss.tailUnknown
+	}
+	return isLost && len(slices.DeleteFunc(holders, hasUnseenLoss)) == 0
 }
 
 // firstLoss reports whether the leader lacks a committed batch, and which running replicas have the first such batch.

@@ -49,6 +49,7 @@ func (c *recoveryChecker) noteAwaitingLogs(node *nodeState, dir job.Dir, recover
 			loss.modelInvalid = loss.modelInvalid || loss.mayBeRestored || wasMissing && log == nil && !c.isEligible(replica)
 			loss.salvaged, loss.mayBeRestored = nil, false
 		}
+		loss.tailUnknown = loss.tailUnknown || loss.salvaged != nil && node.dirs[dir].unsyncedMayBeLost
 		replica.log.rebuiltFromFiles = replica.log.rebuiltFromFiles || recovered.SalvageDir != "" // a salvage seals the segments
 	}
 	return anyAwaits

@@ -86,6 +86,8 @@ type lossState struct {
 	// instead, until the change is known to be durable.
 	salvaged      *storage.RecoveredLog
 	mayBeRestored bool
+	// tailUnknown says that the log has awaited its journal after a power loss, so the model never saw what that took.
+	tailUnknown bool
 }
 
 // moveHistory describes a replica's moves between directories, which may delay a decision of retention.
