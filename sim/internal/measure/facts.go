@@ -145,6 +145,16 @@ func (r *run) wasWitnessed(c commit) bool {
 	})
 }
 
+// outlivedOthers reports whether a replica is absent through a fault that began while all the others were without power.
+func (r *run) outlivedOthers(node metadata.NodeID, replicas []metadata.NodeID) bool {
+	return !r.isHealthy(node) && r.hadEvent(node, func(fault scenariofile.Event) bool {
+		cutEarlier := func(e scenariofile.Event) bool {
+			return e.Action == scenariofile.PowerOff && e.At < fault.At && fault.At < r.endOf(e)
+		}
+		return !slices.ContainsFunc(replicas, func(other metadata.NodeID) bool { return other != node && !r.hadEvent(other, cutEarlier) })
+	})
+}
+
 func (r *run) facts(h *commitHistory) facts {
 	replicas, last := r.replicas(h), h.commits[len(h.commits)-1]
 	f := facts{TopicConfig: h.TopicConfig, hasMajority: r.hadMajority}
@@ -153,6 +163,7 @@ func (r *run) facts(h *commitHistory) facts {
 		return h.Unsynced && r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.PowerOff })
 	}
 	f.lostWrites = slices.ContainsFunc(replicas, lostWrites)
+	f.outlived = slices.ContainsFunc(replicas, func(node metadata.NodeID) bool { return r.outlivedOthers(node, replicas) })
 	isRecent := func(e scenariofile.Event) bool { return r.endOf(e) > last.at-quietPeriod } // a replica needs time to rejoin the ISR
 	for _, node := range replicas {
 		switch {

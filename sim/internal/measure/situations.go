@@ -69,6 +69,8 @@ type facts struct {
 	hasLost bool
 	// lostWrites says that the topic has pawl.flush=os, and a replica has lost power.
 	lostWrites bool
+	// outlived says that a replica is absent, and all others had lost power before its fault began.
+	outlived bool
 	// oldCopyMayLead says that the model has lost committed records to a damaged disk, and that the settings or the
 	// absence of their intact copies explain that.
 	oldCopyMayLead bool
@@ -81,7 +83,9 @@ func (f facts) situations() (all []Situation) {
 	// The missing replicas suffice for a commit, and no other can show that they have made none.
 	missing := f.absent + f.emptied + f.remounted
 	mayTrail := f.QuorumCommit && missing > f.Replication/2
-	lacksNewest := missing >= f.MinISR && (!f.hasCurrent || mayTrail) && !f.Unclean
+	// Replicas that lose unsynced writes while the leader seems to run are forgotten as former members.
+	onlyAbsentIsComplete := f.lostWrites && f.outlived && !f.hasCurrent && !f.QuorumCommit
+	lacksNewest := (missing >= f.MinISR && (!f.hasCurrent || mayTrail) || onlyAbsentIsComplete) && !f.Unclean
 	switch {
 	case !f.hasMajority:
 		all = append(all, NoMajority)

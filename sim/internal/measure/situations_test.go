@@ -33,6 +33,8 @@ func TestSituations(t *testing.T) {
 		{"a failover under quorum commit", facts{TopicConfig: quorum, absent: 1, hasCurrent: true}, "ordinary"},
 		{"an unclean election ends the wait", facts{TopicConfig: unclean, absent: 2}, "unclean election"},
 		{"unsynced writes excuse no wait", facts{TopicConfig: recommended, absent: 1, lostWrites: true, hasLost: true}, "unsynced writes"},
+		{"unless only the absent replica was left", facts{TopicConfig: recommended, absent: 1, lostWrites: true, outlived: true}, "newest log absent"},
+		{"synced replicas that failed earlier", facts{TopicConfig: recommended, absent: 1, outlived: true}, "ordinary"},
 		{"unsynced writes that have survived", facts{TopicConfig: recommended, lostWrites: true}, "ordinary"},
 		{"a loss with a witness", facts{TopicConfig: recommended, oldCopyMayLead: true, hasWitness: true}, "old copy elected"},
 		{"a loss without one", facts{TopicConfig: recommended, oldCopyMayLead: true}, "no witness"},
