@@ -108,7 +108,7 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 	}{
 		"the best former member":         {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait, 2},
 		"a replica that continues it":    {metadata.LevelWatermark, nodes{3}, nodes{3, 1}, wait, 2},
-		"the last leader has died again": {metadata.LevelWatermark, nil, nodes{3, 1, 2}, wait + returnWait, 2},
+		"the last leader has died again": {metadata.LevelWatermark, nil, nodes{3, 1, 2}, wait, 2},
 		"before the end of the wait":     {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait - 1, metadata.NoNode},
 		"replicas that were out of sync": {metadata.LevelWatermark, nodes{3}, nodes{3}, wait, metadata.NoNode},
 		"an earlier feature level":       {metadata.LevelWatermark - 1, nodes{3}, nodes{1}, wait, metadata.NoNode},
@@ -117,8 +117,8 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 			Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ELR: tc.elr, LastKnownELR: tc.lastKnown, Leader: metadata.NoNode, LeaderEpoch: 1,
 		}
 		var reports Reports
-		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, tc.waited))
-		reports.Put(2, 2, describe(p, make([]record.LeaderEpoch, 2), 0, tc.waited))
+		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, tc.waited+returnWait))
+		reports.Put(2, 2, describe(p, make([]record.LeaderEpoch, 2), 0, tc.waited+returnWait))
 		got := metadata.NoNode
 		for _, e := range reports.ReadyElections(imageWithTwoBrokers(t, tc.level, p), 2, wait) {
 			if got = e.Best[0].Node; !e.Doubtful {
