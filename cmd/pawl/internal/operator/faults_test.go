@@ -564,6 +564,7 @@ func (w *world) electOldCopy(t *topic, p *partition, takeAway func(*node)) (abse
 	w.replaceDir("old", dir)
 	w.startNodes(restored)
 	w.requireRedundancy()
+	w.sleep(time.Second) // the records of the last moment before a crash would only be set aside
 	takeAway(absent)
 	w.kill(restored)
 	w.replaceDir(dir, "old")
