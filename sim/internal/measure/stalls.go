@@ -48,12 +48,12 @@ const (
 	newestAbsent  StallReason = "committed records may be only on replicas that are not healthy"
 	lostRecords   StallReason = "committed records may have been only on a lost disk"
 	diverged      StallReason = "a replica keeps committed records that the leader has lost"
-	keepsRecords  StallReason = "a handover would discard records that were acknowledged with acks=1, or that an unclean election loses"
-	noEvidence    StallReason = "a handover has not helped, and no other partition shows that one would now"
-	reelected     StallReason = "a handover elects the same leader, because another eligible replica has restarted"
+	keepsRecords  StallReason = "self-fencing would discard records that were acknowledged with acks=1, or that an unclean election loses"
+	noEvidence    StallReason = "self-fencing has not helped, and no other partition shows that one would now"
+	reelected     StallReason = "self-fencing elects the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
-	uncleanLeader StallReason = "an unclean election has chosen a replica with broken links, and no other is eligible for a handover"
-	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start a handover"
+	uncleanLeader StallReason = "an unclean election has chosen a replica with broken links, and no other is eligible to take over"
+	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start self-fencing"
 	endedEarly    StallReason = "the load ended before it had to resume"
 )
 

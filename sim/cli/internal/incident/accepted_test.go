@@ -55,7 +55,7 @@ var kinds = []struct{ title, patterns, rule string }{
 	{"A link to the controller is cut", "cut/controller+voter/lasting cut/controller+broker/lasting", "the broker is fenced"},
 	{"The controller is cut from all brokers that do not vote", "from-brokers", "it fences them, and [resigns](cluster.md#broken-links)"},
 	{"Another link is cut", "cut/voter+voter/lasting cut/voter+broker/lasting cut/broker+broker/lasting", "[the follower leaves the ISR, and requests are relayed](cluster.md#broken-links)"},
-	{"A node's links drop large packets", "drop-large/controller/lasting drop-large/voter/lasting", "a [handover](cluster.md#broken-links)"},
+	{"A node's links drop large packets", "drop-large/controller/lasting drop-large/voter/lasting", "[self-fencing](cluster.md#self-fencing)"},
 	{"All nodes lose power for 2 s", "three-isr/power-off/all/2s three-quorum/power-off/all/2s", "the replicas compare their logs"},
 	{"One of three nodes is dead, and another restarts", "stop/voter+voter/2s/after-loss", "the third [vouches for it](../../broker/quorum/DESIGN.md#pledges)"},
 	{"All three nodes crash, and one stays down", "kill/all/2s/one-lost", "[`pawl.recovery.wait.ms`](../applications/guarantees.md#one-nodes-files)"},
