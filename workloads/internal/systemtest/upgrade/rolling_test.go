@@ -24,7 +24,7 @@ const bytesPerSecond = 32 << 10 // of each topic
 // The release's errors on an upgraded directory: it meets a newer checkpoint format,
 // a metadata record that it does not know, or a level that it does not support.
 const (
-	newerCheckpoint = `version \d+, this pawl reads`
+	newerCheckpoint = `version \d+, (this pawl|but this release) reads`
 	newerMetadata   = `metadata log entry \d+: .* unknown kind`
 	newerLevel      = `the node supports at most \d+`
 )
