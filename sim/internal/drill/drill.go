@@ -52,6 +52,7 @@ type drill struct {
 
 	recovered  bool // the last mistake is remedied
 	backUpOpen bool // a backup runs before each transaction of the tiered topic ends
+	oneRecord  bool // a write has a single record
 }
 
 // Run runs the drill that a run's configuration asks for, and reports a violation to the run's checker.

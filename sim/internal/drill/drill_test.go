@@ -62,7 +62,27 @@ func TestEveryRemedyIsAdvised(t *testing.T) {
 }
 
 func TestRejoiningNodeKeepsWhatTheSurvivorLacks(t *testing.T) {
-	runUntil(t, 4, "drill: stray logs are dropped", "logdir: log is newer than the metadata", "partition: follower keeps records above its high watermark")
+	runUntil(t, 4, "drill: stray logs are dropped", "logdir: log is newer than the metadata",
+		"partition: follower keeps committed records that its leader lacks")
+}
+
+// The nodes die before they have saved a high watermark above the only record that the survivor lacks.
+func TestRejoiningNodeKeepsItsLastRecord(t *testing.T) {
+	original := mistakes[3]
+	defer func() { mistakes[3] = original }()
+	mistakes[3].commit = func(d *drill) {
+		machines := d.shuffledMachines()
+		cluster.HoldDown(machines[0])
+		d.RunFor(2 * sessionTimeout)
+		d.oneRecord = true
+		for _, id := range d.write(d.site, d.topics[0]) {
+			d.checker.Acknowledged(id)
+		}
+		d.oneRecord = false
+		cluster.HoldDown(machines...)
+		d.recoverQuorum(machines[0], machines[1:2])
+	}
+	runUntil(t, 4, "partition: follower keeps records above its high watermark")
 }
 
 // The topics have seen producer epochs that the elected replica of __transaction_state has not.

@@ -74,7 +74,11 @@ func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
 		granted := resp.(*kmsg.InitProducerIDResponse)
 		options.Producer = &record.Producer{ID: record.ProducerID(granted.ProducerID), Epoch: record.ProducerEpoch(granted.ProducerEpoch)}
 	}
-	for _, number := range d.rng.Perm(30)[:3+d.rng.IntN(10)] {
+	numbers := d.rng.Perm(30)[:3+d.rng.IntN(10)]
+	if d.oneRecord {
+		numbers = numbers[:1]
+	}
+	for _, number := range numbers {
 		key := ""
 		if t.name == compacted {
 			key = fmt.Sprint(number)

@@ -50,10 +50,11 @@ func TestUncleanElectionPassesOverAnOfflineLog(t *testing.T) {
 	})
 }
 
+// Only under quorum commit do such replicas stay in the ELR.
 func TestRestartedReplicaWithoutItsJournalWinsNoUncleanElection(t *testing.T) {
-	inEachCommitMode(t, func(e *env, mode string) {
+	mustPlay(t, func(e *env) {
 		e.config.Disks.Journal, e.config.MinISR, e.config.Commit = 1, 2, swarm.QuorumByDefault
-		e.boot(4, 1, metadata.Config{Name: "unclean.leader.election.enable", Value: "true"}, metadata.Config{Name: metadata.CommitConfig, Value: mode})
+		e.boot(4, 1, metadata.Config{Name: "unclean.leader.election.enable", Value: "true"}, metadata.Config{Name: metadata.CommitConfig, Value: "quorum"})
 		e.Check.AllowUncleanElection(firstPartition)
 		e.create(topic, 1, 2, 3, 4)
 		e.produce(acksAll, message{})
