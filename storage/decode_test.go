@@ -3,6 +3,8 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -206,8 +208,8 @@ func someParts() []Part {
 	return parts
 }
 
-// FuzzCheckpointInParts: a checkpoint in parts decodes as the concatenation of its parts does, or is rejected.
-func FuzzCheckpointInParts(f *testing.F) {
+// someCheckpointParts returns a checkpoint with shared parts and references to them.
+func someCheckpointParts() []Part {
 	l := someLog()
 	resolved, _ := partSet{}.resolve(someParts())
 	l.snapshot = snapshotOfParts(resolved)
@@ -217,10 +219,50 @@ func FuzzCheckpointInParts(f *testing.F) {
 	}
 	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
 	parts, _ := partSet{}.abbreviate(s.encodeLogs(nil, s.sortedLogIDs(), 7, 9, true).parts())
-	valid := slices.Concat(encodeCheckpoint(parts)...)
-	if _, err := newLogSet(nil).decodeParts(checkpointParts(valid), partSet{}); err != nil {
-		f.Fatal(err)
+	return parts
+}
+
+func TestMalformedCheckpointPartsAreRejected(t *testing.T) {
+	decode := func(b []byte) error {
+		_, err := newLogSet(nil).decodeParts(checkpointParts(b), partSet{})
+		return err
 	}
+	encode := func(parts []Part) []byte { return slices.Concat(encodeCheckpoint(parts)...) }
+	valid := encode(someCheckpointParts())
+	if err := decode(valid); err != nil {
+		t.Fatal(err)
+	}
+	withoutShared := slices.DeleteFunc(someCheckpointParts(), func(p Part) bool { return p.IsShared() && !p.isReference() })
+	malformed := map[string][]byte{
+		"an unknown kind of part": slices.Concat(valid, []byte{partReference + 1}),
+		"a surplus part":          encode(append(someCheckpointParts(), SharedPart([]byte("surplus")))),
+		"a dangling reference":    encode(withoutShared),
+		"a shared first part":     encode([]Part{SharedPart([]byte("header"))}),
+		"an unknown version":      encode([]Part{{Data: []byte{0, 0, 0, partsVersion + 1}}}),
+	}
+	for n := range len(valid) {
+		malformed[fmt.Sprint("the first ", n, " bytes")] = valid[:n]
+	}
+	for name, b := range malformed {
+		if err := decode(b); !errors.Is(err, errMalformedCheckpoint) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyAMalformedWatermarkRecordIsIgnored(t *testing.T) {
+	for _, kind := range []byte{kindWatermark, kindStart} {
+		valid := (&journalRecord{kind: kind, offset: 2}).encode()
+		r, err := decodeJournalRecord(valid[:len(valid)-1])
+		if isIgnored := err == nil && r.offset == noWatermark; isIgnored != (kind == kindWatermark) || !isIgnored && err == nil {
+			t.Errorf("a short record of kind %d became offset %d, %v", kind, r.offset, err)
+		}
+	}
+}
+
+// FuzzCheckpointInParts: a checkpoint in parts decodes as the concatenation of its parts does, or is rejected.
+func FuzzCheckpointInParts(f *testing.F) {
+	valid := slices.Concat(encodeCheckpoint(someCheckpointParts())...)
 	f.Add(valid)
 	f.Add(valid[:len(valid)/2])
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -95,6 +95,28 @@ func TestSharedPartIsWrittenOnce(t *testing.T) {
 	wantStartSnapshot(t, m.disk.Kill(), joined(idleSnapshot("start")))
 }
 
+func TestEachFormOfSnapshotIsSaved(t *testing.T) {
+	large := bytes.Repeat([]byte{'l'}, 1<<20) // too large to be merged with the part before it
+	parts := append(idleSnapshot("parts"), storage.Part{Data: large})
+	for _, s := range []storage.Snapshot{
+		{Data: []byte("data")}, {Encode: func() []byte { return []byte("encoded") }}, {EncodeParts: func() []storage.Part { return parts }},
+	} {
+		m := newSharingLog(t)
+		m.finish()
+		if err := m.store.BeginCheckpoint([]storage.Snapshot{s}); err != nil {
+			t.Fatal(err)
+		}
+		m.finish()
+		_, recovered, err := storage.Open(m.disk.Kill(), storage.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := recovered.Logs[0].Snapshot, s.Bytes(); len(want) == 0 || !bytes.Equal(got, want) {
+			t.Errorf("the snapshot has %d bytes, want %d", len(got), len(want))
+		}
+	}
+}
+
 func TestJournalDoesNotReferToAPendingCheckpoint(t *testing.T) {
 	m := newSharingLog(t)
 	m.raiseStart(1)

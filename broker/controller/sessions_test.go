@@ -110,6 +110,15 @@ func TestSilentBrokersAreFencedAfterTheSessionTimeout(t *testing.T) {
 	wantExpired(t, s, m, ms(14_000), 1)
 }
 
+func TestSilentBrokerThatIsNotBehindDoesNotStandStill(t *testing.T) {
+	s := newSessions()
+	s.Activate(someBrokers(t, 2), ms(1000))
+	s.ObserveRequest(beat(1, 1), ms(2000))
+	if s.StandsStill(1, ms(60_000)) {
+		t.Error("the broker stands still")
+	}
+}
+
 func TestSuspectHasTimeForItsNextHeartbeat(t *testing.T) {
 	cfg, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "broker.heartbeat.interval.ms", Value: "2000"}})
 	if err != nil {
