@@ -130,6 +130,17 @@ func TestSequencesThatHaveFailed(t *testing.T) {
 	requireOutput(t, 0, "0 failed", "incidents", "sequence/327", "sequence/519", "sequence/2433503645")
 }
 
+// The old copy leads alone, below the minimum ISR, so what it acknowledges is readable only after the operator's choice.
+func TestRecordsThatAwaitADivergedReplicaAreNotLost(t *testing.T) {
+	longtest.Skip(t)
+	file := writeScenario(t, `{zones: {a: [1, 2, 3, 4, 5]}, voters: [1, 2, 3], load: {duration: 80s, rate: 1, backoff: 250ms},
+topics: {t: {replicas: [[4, 5]], min.insync.replicas: 2, acks: 1}},
+events: [{at: 5s, action: kill, nodes: [4], for: 65s}, {at: 5s, action: restore-disk, nodes: [5], from: 2s, for: 5s}]}`)
+	if lost := decodeOutput[scenarioResult](t, "run", "--scenario", file).Scenario.Partitions[0].Lost; lost < 1 || lost > 4 {
+		t.Errorf("%d records are lost, want those of the 3 s that the copy lacks", lost)
+	}
+}
+
 // Node 3 votes, but cannot register until the session of the dead node 2 has expired.
 func TestOldCopyWaitsForAReplicaThatIsRegistering(t *testing.T) {
 	longtest.Skip(t)

@@ -10,6 +10,7 @@ package measure
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -102,6 +103,9 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 		r.awaitReports()
 	}
 	faults.StartRepairs()
+	if slices.ContainsFunc(r.histories, func(h *commitHistory) bool { return h.reported }) {
+		r.RunFor(cluster.SettleTime) // the records above the high watermark are readable once the replica has rejoined
+	}
 
 	r.Await("records are still unacknowledged after the faults", r.producer.idle)
 	// A request that the producer has given up must not commit during the final read. A run with a consumer

@@ -214,7 +214,9 @@ func (s *Set) confirmLeaders() {
 func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
 	image := s.Check.Newest()
 	topic, _ := image.TopicByID(p.Topic)
-	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic
+	// A scenario counts what is readable in the end, and a diverged replica may keep the ISR below its minimum.
+	hadOldCopy := s.Scenario != nil && s.Exempt.Holds(exempt.Partition(cluster.PartitionName(image, p)), exempt.LastCopyLost)
+	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic || hadOldCopy
 	usesQuorum := s.Check.Host.TopicConfig(m.Index, p.Topic).QuorumCommit &&
 		len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
 	knowsHighWatermark := s.Check.KnowsHighWatermark(m.Index, storage.LogID{Topic: p.Topic, Partition: p.Index})
