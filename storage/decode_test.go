@@ -232,11 +232,12 @@ func TestMalformedCheckpointPartsAreRejected(t *testing.T) {
 	if err := decode(valid); err != nil {
 		t.Fatal(err)
 	}
-	withoutShared := slices.DeleteFunc(someCheckpointParts(), func(p Part) bool { return p.IsShared() && !p.isReference() })
+	unknown := SharedPart([]byte("unknown"))
+	partAndReference, _ := partSet{}.abbreviate([]Part{unknown, unknown})
 	malformed := map[string][]byte{
 		"an unknown kind of part": slices.Concat(valid, []byte{partReference + 1}),
 		"a surplus part":          encode(append(someCheckpointParts(), SharedPart([]byte("surplus")))),
-		"a dangling reference":    encode(withoutShared),
+		"a dangling reference":    encode(append(someCheckpointParts(), partAndReference[1])),
 		"a shared first part":     encode([]Part{SharedPart([]byte("header"))}),
 		"an unknown version":      encode([]Part{{Data: []byte{0, 0, 0, partsVersion + 1}}}),
 	}
