@@ -162,6 +162,9 @@ func (lw *logWriter) Begin(writes []Write) *Group {
 	for i := range g.results {
 		if g.results[i].Err == nil {
 			g.results[i].View = View{g.stages[g.stageOfWrite[i]].next}
+			if !g.empty { // the watermarks come last, since the group may create or extend their logs
+				lw.draftWatermarks(&g.draft, writes[i].Watermarks)
+			}
 			lw.installWatermarks(writes[i].Watermarks)
 		}
 	}

@@ -64,12 +64,6 @@ func (g *Group) write(writes []Write) error {
 	g.draft.Begin(size) // enough for all records, so the slices that Add returns stay valid
 	err := g.writeStages()
 	if err == nil {
-		// The watermarks come last, since the group may create their logs.
-		for i := range writes {
-			if g.results[i].Err == nil {
-				draftWatermarks(&g.draft, writes[i].Watermarks)
-			}
-		}
 		return nil
 	}
 	if errors.Is(err, ErrNoSpace) {

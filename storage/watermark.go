@@ -48,7 +48,7 @@ func (lw *logWriter) SaveWatermarks(watermarks []Watermark, pageCache bool) erro
 	}
 	var d journal.Draft
 	d.Begin(len(watermarks) * (watermarkSize + journal.RecordOverhead))
-	draftWatermarks(&d, watermarks)
+	lw.draftWatermarks(&d, watermarks)
 	if err := lw.journal.Append(&d); err != nil {
 		return lw.failUnlessFull(err)
 	}
@@ -59,9 +59,12 @@ func (lw *logWriter) SaveWatermarks(watermarks []Watermark, pageCache bool) erro
 	return lw.fail(lw.journal.Sync())
 }
 
-func draftWatermarks(d *journal.Draft, watermarks []Watermark) {
+func (lw *logWriter) draftWatermarks(d *journal.Draft, watermarks []Watermark) {
 	for _, w := range watermarks {
 		r := journalRecord{kind: kindWatermark, segmentPos: segmentPos{log: w.Log}, offset: w.Offset}
+		if l := lw.logs[w.Log]; l != nil && w.Offset > l.state.end {
+			r.offset = noWatermark // a replay could not tell it from one that has outlived unsynced records
+		}
 		r.appendTo(d.Add(watermarkSize)[:0])
 	}
 }

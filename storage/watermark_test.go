@@ -95,6 +95,46 @@ func (w *watermarkWorld) restart(id storage.LogID) {
 	}
 }
 
+func TestImpossibleWatermarkIsIgnoredAfterALostTail(t *testing.T) {
+	id, lostTails := ids()[0], 0
+	for seed := range uint64(20) {
+		disk := simdisk.New()
+		store, _, err := storage.Open(disk, storage.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := unsyncedWrite(0, 600)
+		first.Log, first.PageCache, first.Watermarks = id, false, []storage.Watermark{{Log: id}}
+		synced := store.Commit([]storage.Write{first})[0].View.End()
+		tail := unsyncedWrite(synced, 600)
+		tail.Log = id
+		end := store.Commit([]storage.Write{tail})[0].View.End()
+		tail = unsyncedWrite(end, 600)
+		tail.Log = id
+		store.Commit([]storage.Write{tail})
+		if _, err := store.Truncate(id, end); err != nil { // at this record, a replay finds that the tail is lost
+			t.Fatal(err)
+		}
+		if err := store.SaveWatermarks([]storage.Watermark{{Log: id, Offset: end + 1}}, false); err != nil {
+			t.Fatal(err)
+		}
+		_, recovered, err := storage.Open(disk.Crash(rand.New(rand.NewPCG(seed, 1))), storage.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		log := recovered.Logs[0]
+		if log.View.End() < end {
+			lostTails++
+		}
+		if !log.HasWatermark || log.Watermark != 0 {
+			t.Errorf("seed %d: recovered the watermark %d (saved: %t), want 0", seed, log.Watermark, log.HasWatermark)
+		}
+	}
+	if lostTails == 0 {
+		t.Error("no crash has lost the tail")
+	}
+}
+
 func TestGeneratedWatermarks(t *testing.T) {
 	id, other := ids()[0], ids()[1]
 	statetest.Check(t, 3, func(c *statetest.Case) {
