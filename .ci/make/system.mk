@@ -12,6 +12,10 @@ test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --cont
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
 		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
 
+chaos-family: bin/pawl $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl chaos on a family of buggy and correct relays, side by side (SEED=1 selects the round; BASELINE=commit tests that build)
+	$(GO) -C workloads/internal build -o ../../bin/chaosfamily ./chaosfamily
+	bin/chaosfamily --pawl bin/pawl$(BASELINE:%=-%) --round $(SEED)
+
 avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
 	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
