@@ -13,9 +13,10 @@ import (
 // goroutines, and then waits until the cluster is healthy. The seed fixes their order, times and durations.
 //
 // The names are crash, crash-after-commit, duplicate-delivery, failover, fencing, graceful-restart, held-produce,
-// leader-loss, lost-ack, outage, partition, power-failure, rebalance and rejected-produce. Without names, it injects
-// all that the cluster allows: the crashes and all aimed faults but rebalance need an Instance, partition needs two
-// nodes, and leader-loss three. The outage, and the waits of aimed faults for the application, add to the duration.
+// leader-loss, lost-ack, outage, partition, power-failure, rebalance, rejected-produce and retriable-produce.
+// Without names, it injects all that the cluster allows: the crashes and all aimed faults but rebalance need an
+// Instance, partition needs two nodes, and leader-loss three. The outage, and the waits of aimed faults for the
+// application, add to the duration.
 // The test fails if a named fault never finds a target. The cluster must be in memory and healthy.
 func (c *Cluster) InjectFaults(duration time.Duration, names ...string) {
 	c.t.Helper()

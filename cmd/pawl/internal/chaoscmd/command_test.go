@@ -166,6 +166,23 @@ func TestVerdicts(t *testing.T) {
 		"long backoff with a raised --recovery": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults rejected-produce --recovery 3m -- pawl program backoff", 0, `stall after a fault: \d\d`, "app1#1: exit status 1")
 		},
+		"poison message": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults lost-ack,crash --duration 1m --partitions 1 --recovery 1m -- pawl program poison", 1,
+				`violation: stopped after .*, crash loop at input/0@99\n`, `\d+ processes fetched input/0@99-\d+ and exited.*\n  @99 key-\d+ {"id":100}`)
+		},
+		"thread pool reorders": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults lost-ack --ordered -- pawl program backwards", 1, `violation: \d+ reordered`)
+		},
+		"retry overtakes": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults retriable-produce --partitions 1 --ordered -- pawl program pipelined", 1,
+				`violation: \d+ reordered`, "fault retriable-produce")
+		},
+		"idempotent retry": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults retriable-produce --partitions 1 --ordered -- pawl program async", 0)
+		},
+		"skips records slowly, and commits rarely": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults registry-outage -- pawl program slow-schema", 1, `violation: \d+ lost`)
+		},
 		"large batches": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults lost-ack -- pawl program batch", 0, "Not checked:\n  duplicates", `\nseed \d+: ok: .*\n$`)
 		},
@@ -202,7 +219,7 @@ func TestVerdicts(t *testing.T) {
 		},
 		"failed check": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults crash --output out --partitions 1 --check 'echo input/0@1; exit 3' -- pawl program correct", 1,
-				"--check failed with exit status 3", `1 record named by --check:\s+key-1 `, "Fetch input/0@")
+				"--check failed with exit status 3", `1 record named by --check:\s+key-3 `, "Fetch input/0@")
 		},
 		"missing check": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults crash --output out --check ./absent -- pawl program correct", 2, "error: --check: exit status 127")

@@ -20,7 +20,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
 const (
@@ -32,11 +31,25 @@ const (
 
 // generate returns the record at a position of the generated input.
 func generate(position int) *kgo.Record {
-	const keys = 100
 	id := strconv.Itoa(position + 1)
-	r := kgo.KeyStringRecord(fmt.Sprint("key-", position%keys), `{"id":`+id+`}`)
+	r := kgo.KeyStringRecord(fmt.Sprint("key-", generateKey(position)), `{"id":`+id+`}`)
 	r.Headers = []kgo.RecordHeader{{Key: "id", Value: []byte(id)}}
 	return r
+}
+
+// generateKey returns one of 100 keys. Order shows only between records of one key. So ten records, which are one burst
+// at the default rate, have a run of three with one key, two with each of the three frequent keys, and a single one.
+// The frequent keys are in different partitions at the default number of them.
+func generateKey(position int) int {
+	const frequentKeys, otherKeys = 3, 97
+	burst, place := position/10, position%10
+	switch {
+	case place < 3:
+		return frequentKeys + 2*burst%otherKeys
+	case place < 9:
+		return (place - 3) / 2
+	}
+	return frequentKeys + (2*burst+1)%otherKeys
 }
 
 // readRecords reads records from a file. It skips blank lines.
@@ -100,9 +113,7 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 					failure.CompareAndSwap(nil, &err)
 					return
 				}
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				r.fed[relay.Partition{Topic: record.Topic, Index: record.Partition}] = record.Offset + 1
+				r.work.noteInput(record)
 			})
 		}
 	}
@@ -119,7 +130,9 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 			total := float64(len(r.records))
 			due = min(due+(total-due)*feedInterval.Seconds()/left.Seconds(), total)
 		}
-		produceUpTo(int(math.Ceil(due)))
+		if !r.work.isPaused.Load() {
+			produceUpTo(int(math.Ceil(due)))
+		}
 		select {
 		case <-stop:
 			stopped = true

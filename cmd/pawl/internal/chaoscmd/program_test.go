@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -49,6 +50,10 @@ func TestMain(m *testing.M) {
 //	backoff              exits 25 s after an error
 //	batch                commits every 5,000 records
 //	schema               drops records until it has read a schema
+//	slow-schema          the same for one record a second, and commits automatically
+//	poison               exits at the id 100
+//	backwards            writes each batch in reverse
+//	pipelined            has several requests in flight without idempotence
 //	http, careless-http  see relayOverHTTP
 //	producer             has no input, and with the prefix careless- reports records that have failed
 func program(mode string) error {
@@ -57,7 +62,7 @@ func program(mode string) error {
 	}
 	readSchema := func() error { return callHTTP("GET", os.Getenv("SCHEMA_REGISTRY_URL")+"/subjects", "", nil) }
 	schemaErr := readSchema()
-	if schemaErr != nil && mode != "schema" {
+	if schemaErr != nil && !strings.HasSuffix(mode, "schema") {
 		return schemaErr
 	}
 	dir, outputs := os.Getenv("CHAOS_DIR"), strings.Split(os.Getenv("CHAOS_OUTPUT"), ",")
@@ -69,6 +74,8 @@ func program(mode string) error {
 	opts = append(opts, kgo.ConsumeTopics(strings.Split(os.Getenv("CHAOS_INPUT"), ",")...))
 	if mode == "share" {
 		opts = append(opts, kgo.ShareGroup("g"))
+	} else if mode == "slow-schema" {
+		opts = append(opts, kgo.ConsumerGroup("g"), kgo.AutoCommitMarks())
 	} else if mode != "manual" {
 		opts = append(opts, kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(), kgo.HeartbeatInterval(500*time.Millisecond))
 	}
@@ -77,6 +84,8 @@ func program(mode string) error {
 	switch mode {
 	case "weak":
 		opts = append(opts, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	case "pipelined":
+		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5))
 	case "buffer", "slow-stop":
 		running, _ = signal.NotifyContext(ctx, syscall.SIGTERM)
 	}
@@ -99,10 +108,29 @@ func program(mode string) error {
 				output = append(output, &kgo.Record{Topic: outputs[int(r.Offset)%len(outputs)], Key: r.Key, Value: r.Value})
 			}
 		}
+		for ; mode == "slow-schema" && schemaErr != nil && len(output) > 0; output = output[1:] {
+			time.Sleep(time.Second)
+			schemaErr = readSchema()
+		}
 		if schemaErr != nil {
 			output, schemaErr = nil, readSchema()
 		}
 		switch mode {
+		case "slow-schema":
+			if err = client.ProduceSync(ctx, output...).FirstErr(); err == nil {
+				client.MarkCommitRecords(input...)
+			}
+		case "poison":
+			end := slices.IndexFunc(output, func(r *kgo.Record) bool { return string(r.Value) == `{"id":100}` })
+			if end >= 0 {
+				return errors.Join(client.ProduceSync(ctx, output[:end]...).FirstErr(), errors.New("cannot parse a record"))
+			}
+			if err = client.ProduceSync(ctx, output...).FirstErr(); err == nil {
+				err = client.CommitRecords(ctx, input...)
+			}
+		case "backwards":
+			slices.Reverse(output)
+			err = client.ProduceSync(ctx, output...).FirstErr()
 		case "batch":
 			err = client.ProduceSync(ctx, output...).FirstErr()
 			if uncommitted += len(input); err == nil && uncommitted >= 5000 {
@@ -113,7 +141,7 @@ func program(mode string) error {
 		case "share":
 			client.MarkAcks(kgo.AckAccept, input...)
 			err = errors.Join(client.FlushAcks(ctx), client.ProduceSync(ctx, output...).FirstErr())
-		case "async":
+		case "async", "pipelined":
 			for _, r := range output {
 				client.Produce(ctx, r, nil)
 			}

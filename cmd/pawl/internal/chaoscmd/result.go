@@ -72,6 +72,7 @@ func (r *run) newResult(f findings, err error) (result, error) {
 		res.Faults[fault.Name]++
 		faultLog += fmt.Sprintf("%8.3fs  %s: %s\n", fault.Start.Seconds(), fault.Name, fault.Effect)
 	}
+	faultLog = "Faults:\n" + cmp.Or(faultLog, "  none\n")
 	var evidence []relay.Request
 	switch {
 	case err != nil:
@@ -83,8 +84,16 @@ func (r *run) newResult(f findings, err error) (result, error) {
 		res.Explanation = f.stall + f.note + in.DescribeMissed()
 	default:
 		res.Verdict, res.Summary = verdictViolation, r.summary(f)
+		if loops := r.findCrashLoops(f.input); f.stall != "" && len(loops) > 0 {
+			res.Summary += ", crash loop at " + compare.Address(loops[0].suspects[0])
+			f.stall = explainCrashLoops(loops) // which also explains the unprocessed records
+			f.problems = slices.DeleteFunc(f.problems, func(p compare.Problem) bool { return p.Kind == compare.Unprocessed })
+			if len(f.problems) == 0 {
+				faultLog = ""
+			}
+		}
 		res.Explanation, evidence = r.explain(f)
-		res.Explanation += "Faults:\n" + cmp.Or(faultLog, "  none\n") + r.lastOutput()
+		res.Explanation += faultLog + r.lastOutput()
 		err = fmt.Errorf("seed %d found a violation", in.Seed)
 	}
 	if r.html != "" {

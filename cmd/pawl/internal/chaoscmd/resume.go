@@ -34,6 +34,7 @@ func (s *stop) explain() string {
 // requireRecovery makes the injector wait for the program after each fault.
 func (r *run) requireRecovery(ctx context.Context) {
 	r.checker = recovery.Checker{Allowance: r.recovery, Observe: r.snapshot,
+		ExitsAt:     func(p recovery.Partition, after time.Duration) int { return len(r.fatalFetches(p, after)) },
 		LacksOutput: func(partitions []recovery.Partition) (bool, error) { return r.lacksOutput(ctx, partitions) }}
 	r.unchecked = map[string][]string{}
 	r.injector.BeforeFaults = func() {
@@ -59,6 +60,7 @@ func (r *run) requireRecovery(ctx context.Context) {
 
 func (r *run) snapshot() recovery.Snapshot {
 	r.injector.ExpireSessions()
+	r.work.update()
 	s := recovery.Snapshot{Time: r.injector.Relay.Now(), InputEnded: r.inputEnded.Load(), Instances: make([]recovery.Instance, r.instances)}
 	indexes := map[*relay.Client]int{}
 	for _, c := range r.injector.Relay.Clients() {
@@ -66,18 +68,14 @@ func (r *run) snapshot() recovery.Snapshot {
 		earlier, a := s.Instances[indexes[c]], c.Activity()
 		hasJoined := a.Confirmed > 0 && !c.IsClosed()
 		a.Wrote, a.Fetched, a.Confirmed = max(a.Wrote, earlier.Wrote), max(a.Fetched, earlier.Fetched), max(a.Confirmed, earlier.Confirmed)
-		a.IsMember = a.IsMember && !c.IsClosed()
-		s.Instances[indexes[c]] = recovery.Instance{Process: c.Name, HasJoined: hasJoined, Activity: a}
+		a.Assigned, a.IsMember = max(a.Assigned, earlier.Assigned), a.IsMember && !c.IsClosed()
+		started, _ := c.Lifetime()
+		s.Instances[indexes[c]] = recovery.Instance{Process: c.Name, Started: started, HasJoined: hasJoined, Produced: r.work.produced[c], Activity: a}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, topic := range r.inputs {
-		for index := range int32(r.partitions) {
-			p := relay.Partition{Topic: topic, Index: index}
-			at := r.injector.Relay.Position(p)
-			s.Partitions = append(s.Partitions, recovery.Partition{Partition: p, End: max(r.fed[p], at.Fetched),
-				Fetched: at.Fetched, Committed: at.Committed, Reader: indexes[at.Reader]})
-		}
+	for _, p := range r.work.inputPartitions() {
+		state, reader := r.work.state(p)
+		state.Reader = indexes[reader]
+		s.Partitions = append(s.Partitions, state)
 	}
 	return s
 }
@@ -122,5 +120,7 @@ func (r *run) notChecked() []string {
 		return slices.ContainsFunc(r.injector.Injected, func(f faults.Fault) bool { return f.Name == name })
 	})
 	addIf(len(omitted) > 0, "faults that were not injected: "+strings.Join(omitted, ", "))
+	missed := slices.DeleteFunc(slices.Sorted(maps.Keys(r.injector.Missed)), func(name string) bool { return slices.Contains(omitted, name) })
+	addIf(len(missed) > 0 && r.stop == nil, "faults that achieved nothing: "+strings.Join(missed, ", "))
 	return list
 }

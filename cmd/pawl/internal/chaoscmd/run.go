@@ -35,6 +35,7 @@ type run struct {
 	injector   *faults.Injector
 	running    []*faults.Instance
 
+	work      *workTracker
 	checker   recovery.Checker
 	stop      *stop               // or nil
 	unchecked map[string][]string // by reason, the faults after which recovery could not be checked
@@ -43,15 +44,16 @@ type run struct {
 	printed                      localcluster.LogTail // by the program and --setup
 
 	mu    sync.Mutex
-	fed   map[relay.Partition]int64 // the end of the acknowledged input
 	exits []exit
 }
 
 // runSeed returns an error unless the verdict is ok.
 func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (result, error) {
-	r := &run{options: o, progress: progress, fed: map[relay.Partition]int64{}}
+	r := &run{options: o, progress: progress}
 	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage, Services: &faults.ServiceTraffic{},
 		HasInput: func() bool { return !r.inputEnded.Load() }}
+	r.work = newWorkTracker(o, r.injector.Relay)
+	r.injector.Work = r.work
 	if o.recovery > 0 {
 		r.requireRecovery(ctx)
 	}

@@ -9,7 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
@@ -23,9 +26,25 @@ func (j *injection) hasCommittedSince(c *relay.Client, start time.Duration) bool
 	return j.Relay.HasSeen(func(r *relay.Request) bool { return r.Client == c && r.Time > start && hasCommitted(r) })
 }
 
+// aimAtNewOutput is like aim for a request on its way to the broker, but lets those pass that only repeat output.
+func (j *injection) aimAtNewOutput(match func(*relay.Request) bool) *process {
+	for deadline := j.Relay.Now() + maxDelay; ; {
+		p := j.aim(relay.Received, match)
+		if p == nil || j.Work == nil || !j.Work.IsRepeat(&p.request) {
+			return p
+		}
+		if j.Relay.Now() > deadline || !j.HasInput() || j.ctx.Err() != nil {
+			j.miss("it met only records that were already in the output")
+			return p
+		}
+		j.Relay.SetRule(nil)
+		j.delay(pollInterval, never)
+	}
+}
+
 // holdProduce loses the output of a process that commits without waiting for its producer.
 func holdProduce(j *injection) (string, error) {
-	p := j.aim(relay.Received, isProduce)
+	p := j.aimAtNewOutput(isProduce)
 	if p == nil {
 		return j.miss(noProduce)
 	}
@@ -50,7 +69,7 @@ func holdProduce(j *injection) (string, error) {
 
 // rejectProduce loses the output of a process that ignores the result of a send.
 func rejectProduce(j *injection) (string, error) {
-	p := j.aim(relay.Received, isProduce)
+	p := j.aimAtNewOutput(isProduce)
 	if p == nil {
 		return j.miss(noProduce)
 	}
@@ -69,6 +88,40 @@ func rejectProduce(j *injection) (string, error) {
 	return fmt.Sprintf("rejected the Produce requests of %s with %s", p.client.Name, relay.Rejection.Message), nil
 }
 
+// failProduceRetriably reorders the output of a producer that has several requests in flight and is not idempotent. It
+// holds the next Produce of each connection while others queue behind it, and then fails only that one. It does so
+// twice, since the requests behind may have no record with the same key.
+func failProduceRetriably(j *injection) (string, error) {
+	const queueTime = 1100 * time.Millisecond // two bursts of the input of pawl chaos
+	var failed atomic.Int64
+	for range 2 {
+		if j.aimAtNewOutput(isProduce) == nil {
+			break
+		}
+		isPending := func(r *relay.Request) bool {
+			return r.State == relay.Received && isProduce(r) && j.instanceOf(r.Client) != nil
+		}
+		j.Relay.SetRule(func(r *relay.Request) relay.Action { return holdIf(isPending(r)) })
+		j.delay(queueTime, never)
+		j.Relay.SetRule(func(r *relay.Request) relay.Action {
+			if !isPending(r) || r.Held == 0 {
+				return relay.Pass
+			}
+			r.RejectWith = kerr.NotEnoughReplicas
+			if r.Producer.Acks != -1 {
+				r.RejectWith = kerr.NotLeaderForPartition // Kafka counts replicas only for acks=all
+			}
+			failed.Add(1)
+			return relay.Reject
+		})
+		j.delay(queueTime/2, never)
+	}
+	if failed.Load() == 0 {
+		return j.miss(noProduce)
+	}
+	return fmt.Sprintf("held %s while others queued, and failed only those, with a retriable error", plural.Count(failed.Load(), "Produce request")), nil
+}
+
 // causeOutage lets the timeouts of all processes expire. It holds their Produce requests, or every request of an
 // application that does not produce, and then drops them. A process that has committed meanwhile may have records
 // only in its producer's buffer, so it crashes, but only in the first outage.
@@ -77,7 +130,7 @@ func causeOutage(j *injection) (string, error) {
 	if !j.hasSent(isProduce) {
 		affects, what = func(*relay.Request) bool { return true }, "all requests"
 	}
-	p := j.aim(relay.Received, affects)
+	p := j.aimAtNewOutput(affects)
 	if p == nil {
 		return j.miss("no process sent a request that it could hold")
 	}
@@ -115,7 +168,7 @@ func loseLeader(j *injection) (string, error) {
 	// If the coordinator failed too, the group might return to its last offsets and repeat the lost records.
 	coordinator := j.lastCoordinator()
 	preferUntil := j.Relay.Now() + 2*time.Second
-	p := j.aim(relay.Received, func(r *relay.Request) bool {
+	p := j.aimAtNewOutput(func(r *relay.Request) bool {
 		return isProduce(r) && len(r.Ranges) > 0 && (r.Broker != coordinator || r.Time > preferUntil || r.State != relay.Received)
 	})
 	if p == nil {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
@@ -22,6 +21,8 @@ const (
 	maxListedRecords = 5
 	// maxRepeats bounds the requests of one process, kind and outcome in an explanation, since clients retry.
 	maxRepeats = 3
+	// maxLines bounds the events of one record in an explanation, since a program may restart many times.
+	maxLines = 24
 	// maxLinger is how long after its commit a record is assumed to leave a producer at the latest.
 	maxLinger = time.Second
 )
@@ -34,7 +35,7 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 	for _, p := range problems {
 		fmt.Fprintf(&out, "%s %s:\n", plural.Count(len(p.Records), "record"), p.Label())
 		for _, r := range p.Records[:min(len(p.Records), maxListedRecords)] {
-			fmt.Fprintf(&out, "  %s\n", strings.TrimSpace(fmt.Sprintf("%.60s %.120s", terminal.Quote(r.Key), terminal.Quote(r.Value))))
+			fmt.Fprintf(&out, "  %s\n", Describe(r))
 		}
 		if more := len(p.Records) - maxListedRecords; more > 0 {
 			fmt.Fprintf(&out, "  and %d more\n", more)
@@ -56,6 +57,11 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 		evidence = append(evidence, requests...)
 	}
 	return out.String(), evidence
+}
+
+// Describe returns the beginning of a record's key and value.
+func Describe(r compare.Record) string {
+	return strings.TrimSpace(fmt.Sprintf("%.60s %.120s", terminal.Quote(r.Key), terminal.Quote(r.Value)))
 }
 
 // trace selects the requests that fetched or produced the first record of p, and the attempts to commit it up to
@@ -112,19 +118,11 @@ func trace(history []relay.Request, p compare.Problem) (requests []relay.Request
 
 // carried returns the first record of p as a Produce request had it, or nil.
 func carried(r *relay.Request, p compare.Problem) *kgo.Record {
-	for i, batch := range r.Batches {
-		g := r.Ranges[i]
-		isOtherOutput := slices.Contains(p.Topics.OtherOutputs, g.Topic)
-		if isOtherOutput || len(p.Input) > 0 && g.Topic == p.Input[0].Topic {
-			continue
-		}
-		opts := kgo.ProcessFetchPartitionOpts{Topic: g.Topic, Partition: g.Index}
-		decoded, _ := kgo.ProcessFetchPartition(opts, &kmsg.FetchResponseTopicPartition{Partition: g.Index, RecordBatches: batch}, localcluster.Decompressor(), nil)
-		for position, record := range decoded.Records {
-			if p.Topics.Identify(record) == p.Records[0] {
-				record.Offset = g.Start + int64(position)
-				return record
-			}
+	for _, record := range r.Records(localcluster.Decompressor()) {
+		isOtherOutput := slices.Contains(p.Topics.OtherOutputs, record.Topic)
+		isInput := len(p.Input) > 0 && record.Topic == p.Input[0].Topic
+		if !isOtherOutput && !isInput && p.Topics.Identify(record) == p.Records[0] {
+			return record
 		}
 	}
 	return nil
@@ -182,6 +180,10 @@ func (in *Injector) narrate(w io.Writer, requests []relay.Request, events []line
 	}
 	lines = append(lines, events...)
 	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
+	if omitted := len(lines) - maxLines; omitted > 1 {
+		first := maxLines / 2
+		lines = slices.Replace(lines, first, first+omitted, line{lines[first].at, fmt.Sprintf("(%d further events)", omitted)})
+	}
 	for _, l := range lines {
 		fmt.Fprintf(w, "%8.3fs  %s\n", l.at.Seconds(), l.text)
 	}

@@ -30,10 +30,11 @@ var kinds = map[string]kind{
 	"crash-after-commit": {inject: crashAfterCommit, shortest: time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true},
 	"fencing":            {inject: wakeZombie, shortest: 2 * time.Second, longest: 3 * time.Second, aimed: true, needsInstance: true},
 	"graceful-restart":   {inject: restartGracefully, shortest: time.Second, longest: time.Second, aimed: true, needsInstance: true},
-	"leader-loss":        {inject: loseLeader, shortest: time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true, minNodes: 3},
+	"leader-loss":        {inject: loseLeader, shortest: time.Second, longest: time.Second, aimed: true, needsInstance: true, minNodes: 3},
 	"outage":             {inject: causeOutage, shortest: time.Second, longest: time.Second, aimed: true, once: true, needsInstance: true},
 	"rebalance":          {inject: rebalance, shortest: 2 * time.Second, longest: 3 * time.Second, aimed: true},
 	"rejected-produce":   {inject: rejectProduce, shortest: 2 * time.Second, longest: 2 * time.Second, aimed: true, needsInstance: true},
+	"retriable-produce":  {inject: failProduceRetriably, shortest: time.Second, longest: time.Second, aimed: true, needsInstance: true},
 	// It outlasts the default auto.commit.interval.ms.
 	"held-produce": {inject: holdProduce, shortest: 6 * time.Second, longest: 6 * time.Second, aimed: true, needsInstance: true},
 

@@ -46,6 +46,8 @@ type Injector struct {
 	Outage time.Duration
 	// Services is nil if the cluster has no HTTP services.
 	Services *ServiceTraffic
+	// Work may be nil, unless there are Services.
+	Work Work
 	// BeforeFaults and AfterFault may be nil. The schedule waits for them, and ends if AfterFault returns an error.
 	// The cluster is healthy when they are called.
 	BeforeFaults func()
@@ -60,6 +62,17 @@ type Injector struct {
 	instances  []*Instance
 	schedules  uint64 // calls of Inject, so that each draws a different schedule from the seed
 	nextExpiry time.Duration
+}
+
+// Work tells the work that an application has yet to do from the work that it repeats after a rewind. A fault that meets
+// only the latter can lose nothing.
+type Work interface {
+	// IsRepeat reports whether all records of a Produce are already in the output.
+	IsRepeat(*relay.Request) bool
+	// HasUncommitted reports whether a restart would make the application repeat work.
+	HasUncommitted() bool
+	// PauseInput stops feeding the application until resume is called.
+	PauseInput() (resume func())
 }
 
 // Fault is a fault that was injected. Its times are on the relay's clock.

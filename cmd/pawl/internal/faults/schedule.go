@@ -8,7 +8,7 @@ import (
 
 const (
 	// Each fault follows a pause from minPause to maxPause.
-	minPause, maxPause = time.Second, 1250 * time.Millisecond
+	minPause, maxPause = time.Second, 1100 * time.Millisecond
 	// minFault is the least to which the end of a schedule shortens a fault.
 	minFault = time.Second
 	// minDuration always has room for one fault.

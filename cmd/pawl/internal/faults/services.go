@@ -14,7 +14,8 @@ import (
 type ServiceTraffic struct {
 	mu       sync.Mutex
 	requests map[localcluster.Service]int
-	down     localcluster.Service // or ""
+	latest   map[localcluster.Service]time.Time // of the requests
+	down     localcluster.Service               // or ""
 }
 
 // Fails counts a request, and reports whether it must fail.
@@ -22,9 +23,10 @@ func (s *ServiceTraffic) Fails(service localcluster.Service) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.requests == nil {
-		s.requests = map[localcluster.Service]int{}
+		s.requests, s.latest = map[localcluster.Service]int{}, map[localcluster.Service]time.Time{}
 	}
 	s.requests[service]++
+	s.latest[service] = time.Now()
 	return s.down == service
 }
 
@@ -32,6 +34,12 @@ func (s *ServiceTraffic) count(service localcluster.Service) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.requests[service]
+}
+
+func (s *ServiceTraffic) idleTime(service localcluster.Service) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.latest[service])
 }
 
 func (s *ServiceTraffic) setDown(service localcluster.Service) {
@@ -67,22 +75,44 @@ func failService(j *injection, service localcluster.Service) (string, error) {
 	defer j.Services.setDown("")
 	before := j.Services.count(service)
 	isHit := func() bool { return j.Services.count(service) > before }
-	j.delay(cacheTime, isHit)
+	j.delay(cacheTime-j.Services.idleTime(service), isHit)
 	var restarted string
 	if !isHit() {
-		for _, i := range j.runningInstances() {
-			i.Crash()
-			i.start()
-		}
-		restarted = ", after crashing every instance to empty its cache"
+		j.emptyCaches()
+		restarted = ", after restarting every instance to empty its cache"
 		j.delayUntil(isHit)
 	}
 	if !isHit() {
 		j.miss(fmt.Sprintf("no process sent a request to the %s, even after a restart", service))
-		return "crashed every instance to empty its cache", nil
+		return "restarted every instance to empty its cache", nil
 	}
 	j.delay(length, never)
 	return fmt.Sprintf("failed the requests to the %s with status 503 for %v%s", service, length, restarted), nil
+}
+
+// emptyCaches restarts every instance. It first lets them commit their work, so that the new processes begin with
+// records that are not yet in the output.
+func (j *injection) emptyCaches() {
+	defer j.Work.PauseInput()()
+	commits := j.hasSent(hasCommitted)
+	if commits {
+		j.delay(maxDelay, func() bool { return !j.Work.HasUncommitted() })
+	}
+	instances := j.runningInstances()
+	for _, i := range instances {
+		i.current.cancel()
+	}
+	j.delay(GracePeriod, func() bool {
+		return !slices.ContainsFunc(instances, func(i *Instance) bool { return !i.current.returned.Load() })
+	})
+	if j.Work.HasUncommitted() {
+		j.miss("the restarted program began with records that it had already processed")
+		j.retriable = commits
+	}
+	for _, i := range instances {
+		i.Crash()
+		i.start()
+	}
 }
 
 func failRegistry(j *injection) (string, error) { return failService(j, localcluster.Registry) }

@@ -1,9 +1,13 @@
 // Package recovery checks that a program resumes after each fault of pawl chaos.
 //
-// The checker sees only requests, and a client library goes on retrying, committing and prefetching for a while after
-// the thread that used it has died. Two things therefore count as evidence: the commit of a record that arrived after
-// the fault, and any work later than echoTime after the fault. The checker requires only the kind of work that the
-// program has shown before the first fault.
+// Progress is new input that the program has processed under its current assignment. The checker sees only requests,
+// and a client library goes on retrying, committing, prefetching and rejoining after the thread that used it has died.
+// So it counts from the end of the fault or the last assignment, whichever is later, and takes three things as evidence:
+//   - the commit of a record that arrived since;
+//   - the output of such a record, and then of one that arrived after that output;
+//   - any new work later than echoTime.
+//
+// It requires only the kind of work that the program has shown before the first fault.
 package recovery
 
 import (
@@ -21,11 +25,20 @@ const (
 	echoTime = 7 * time.Second
 	// inputTime is how long a partition without pending records may take to get one.
 	inputTime = 3 * time.Second
+	// settleTime is how long an assignment must have lasted, since a rebalance has several steps.
+	settleTime = time.Second
+	// maxAssignments is how many assignments in a row, each with progress, show that a program rebalances by habit.
+	maxAssignments = 8
+	// minRepeatedExits is how many exits at one record are a reason to wait for more.
+	minRepeatedExits = 2
 	// maxCalibration bounds the observation before the first fault.
 	maxCalibration = 30 * time.Second
 	// maxFill bounds the wait for enough input to fill the program's batch.
 	maxFill = 2 * time.Minute
 )
+
+// MinLoopExits is how many exits at one record make a crash loop. Await also waits for a quarter of the allowance.
+const MinLoopExits = 4
 
 // Snapshot is the state of a program. All snapshots of a run list the same partitions and instances in the same order.
 type Snapshot struct {
@@ -39,14 +52,20 @@ type Snapshot struct {
 type Partition struct {
 	relay.Partition
 	End, Fetched, Committed int64
-	Reader                  int // the index of the instance that last fetched from it
+	// Done is the end of the records that were committed or seen in the output. Missing is the first record that was
+	// neither, and is less than Done if the program has passed over one.
+	Done, Missing int64
+	Reader        int // the index of the instance that holds it
 }
 
 // Instance is the state of an instance.
 type Instance struct {
-	Process        string // the name of the current one
-	HasJoined      bool   // the current process has been a member of a group
-	relay.Activity        // the times are the latest of all its processes
+	Process   string        // the name of the current one
+	Started   time.Duration // the current process
+	HasJoined bool          // the current process has been a member of a group
+	// Produced is when a process last wrote records that it had not written before.
+	Produced       time.Duration
+	relay.Activity // the times are the latest of all its processes
 }
 
 // Stopped is the error for a program that has not resumed.
@@ -64,6 +83,8 @@ type Checker struct {
 	Observe   func() Snapshot
 	// LacksOutput reports whether output may be missing for a record from Committed to End of these partitions.
 	LacksOutput func([]Partition) (bool, error)
+	// ExitsAt counts the processes that fetched the record at Missing, and exited by themselves after some time.
+	ExitsAt func(p Partition, after time.Duration) int
 
 	// ByFetches is set once the program has gone without writes although it was working. Its fetches then count as work.
 	ByFetches bool
@@ -114,7 +135,12 @@ func (c *Checker) Await(ctx context.Context) (unchecked string, err error) {
 		silent := len(w.now.Partitions) == 0 && w.workers(inputTime) < c.producers
 		resumed := len(stalled) == 0 && len(absent) == 0 && !silent
 		starved := len(stalled) > 0 && len(absent) == 0 && w.mayAwaitInput(stalled)
+		loops := w.crashLoops()
 		switch {
+		case len(loops) > 0:
+			c.noteStall(w.elapsed())
+			return "", &Stopped{Waited: w.elapsed(), Symptoms: loops, HasBacklog: true}
+		case resumed && w.mayCommitPastMissing(): // keep waiting
 		case resumed && w.workers(0) > 0:
 			c.noteStall(w.stall)
 			return "", nil
@@ -122,7 +148,7 @@ func (c *Checker) Await(ctx context.Context) (unchecked string, err error) {
 			return "the program had no work", nil
 		case starved && (w.elapsed() >= maxFill || w.now.InputEnded):
 			return "too little input was left to tell a stop from a wait for a full batch", nil
-		case starved || w.elapsed() < c.Allowance: // keep waiting
+		case starved || !w.isOverdue(): // keep waiting
 		case silent:
 			return w.judgeProducers()
 		default:
@@ -148,7 +174,7 @@ func (w *wait) judgeProducers() (unchecked string, err error) {
 	}
 	w.noteStall(w.elapsed())
 	if len(symptoms) > 0 {
-		return "", &Stopped{w.elapsed(), symptoms, false}
+		return "", &Stopped{Waited: w.elapsed(), Symptoms: symptoms}
 	}
 	w.producers = w.workers(inputTime)
 	return fmt.Sprintf("an instance produced nothing for %v, and may have either finished or stopped", w.Allowance), nil
@@ -159,7 +185,8 @@ func (w *wait) judgeConsumers(stalled []int, absent []string) (unchecked string,
 	var overdue []Partition
 	for _, index := range stalled {
 		p := w.now.Partitions[index]
-		symptoms = append(symptoms, fmt.Sprintf("%s/%d has made no progress: it ends at offset %d, and is committed up to %d", p.Topic, p.Index, p.End, p.Committed))
+		symptoms = append(symptoms, fmt.Sprintf("%s/%d has made no progress: %s holds it; it ends at offset %d, and is committed up to %d",
+			p.Topic, p.Index, w.now.Instances[p.Reader].Process, p.End, p.Committed))
 		p.End = w.recent[0].Partitions[index].End // later records may be on their way
 		overdue = append(overdue, p)
 	}
@@ -171,5 +198,5 @@ func (w *wait) judgeConsumers(stalled []int, absent []string) (unchecked string,
 		}
 	}
 	w.noteStall(w.elapsed())
-	return "", &Stopped{w.elapsed(), symptoms, len(stalled) > 0}
+	return "", &Stopped{Waited: w.elapsed(), Symptoms: symptoms, HasBacklog: len(stalled) > 0}
 }

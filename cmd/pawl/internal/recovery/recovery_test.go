@@ -3,6 +3,7 @@ package recovery
 import (
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ type habits struct {
 	commitRecords         int64         // it commits once it has processed this many records
 	commitInterval        time.Duration // and this time has passed
 	outputEvery           int64         // of the records, or 0 for a sink
+	isOutputKnown         bool          // the checker finds the input records in its output
 	pause                 time.Duration // after a fault
 }
 
@@ -29,6 +31,7 @@ func drawHabits(rng *rand.Rand) habits {
 		commitRecords:  pick[int64](rng, 1, 1, 100, 5000, 1e9),
 		commitInterval: pick(rng, 0, 0, 5*time.Second, 30*time.Second, 10*time.Minute),
 		outputEvery:    pick[int64](rng, 0, 1, 1, 20),
+		isOutputKnown:  pick(rng, false, true),
 		pause:          pick(rng, 0, 45*time.Second, 80*time.Second),
 	}
 }
@@ -50,9 +53,10 @@ func newModel(h habits) (*model, *Checker) {
 		busy: make([]time.Duration, h.instances), lastCommit: make([]time.Duration, h.instances)}
 	m.Instances, m.Partitions = make([]Instance, h.instances), make([]Partition, h.partitions)
 	for p := range m.Partitions {
-		m.Partitions[p].Reader = p % h.instances
+		m.Partitions[p].Index, m.Partitions[p].Reader = int32(p), p%h.instances
 	}
-	return m, &Checker{Allowance: 2 * time.Minute, Observe: m.observe, LacksOutput: func([]Partition) (bool, error) { return true, nil }}
+	return m, &Checker{Allowance: 2 * time.Minute, Observe: m.observe, LacksOutput: func([]Partition) (bool, error) { return true, nil },
+		ExitsAt: func(Partition, time.Duration) int { return 0 }}
 }
 
 func (m *model) observe() Snapshot {
@@ -88,14 +92,18 @@ func (m *model) step(i int) {
 			m.processed[index]++
 			m.busy[i] = m.Time + m.recordTime
 			if m.outputEvery > 0 && m.processed[index]%m.outputEvery == 0 {
-				instance.Wrote = m.Time
+				instance.Wrote, instance.Produced = m.Time, m.Time
+			}
+			if m.outputEvery == 1 && m.isOutputKnown {
+				p.Done, p.Missing = m.processed[index], m.processed[index]
 			}
 		}
 		own, uncommitted = append(own, index), uncommitted+m.processed[index]-p.Committed
 	}
 	if uncommitted >= m.commitRecords && m.Time >= m.lastCommit[i]+m.commitInterval {
 		for _, index := range own {
-			m.Partitions[index].Committed = m.processed[index]
+			p := &m.Partitions[index]
+			p.Committed, p.Done, p.Missing = m.processed[index], m.processed[index], m.processed[index]
 		}
 		instance.Wrote, m.lastCommit[i] = m.Time, m.Time
 	}
@@ -155,6 +163,113 @@ func TestStoppedProgramsAreCaught(t *testing.T) {
 		}
 		if unchecked, err := c.Await(t.Context()); !errors.As(err, new(*Stopped)) {
 			t.Fatalf("%s of %+v: got %q, %v", bug, h, unchecked, err)
+		}
+	})
+}
+
+// assign gives the partitions in turn to some instances.
+func (m *model) assign(instances ...int) {
+	for p := range m.Partitions {
+		m.Partitions[p].Reader = instances[p%len(instances)]
+	}
+	for _, i := range instances {
+		m.Instances[i].Assigned = m.Time
+	}
+}
+
+func TestDeadConsumerIsCaughtThoughItsClientRejoins(t *testing.T) {
+	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		h := drawHabits(rng)
+		h.partitions, h.instances, h.recordTime, h.commitRecords, h.commitInterval = 3, 2, 0, 1, pick(rng, 0, 5*time.Second)
+		m, c := newModel(h)
+		c.Calibrate(t.Context())
+		m.busy[0], m.hasLeft = forever, 0
+		m.assign(1)
+		// With incremental rebalancing, the client is a member before it has partitions.
+		rejoin := m.Time + pick(rng, time.Second, 3*time.Second, 45*time.Second)
+		handover := rejoin + pick(rng, 0, 500*time.Millisecond)
+		c.Observe = func() Snapshot {
+			m.observe()
+			if m.Time == rejoin {
+				m.hasLeft, m.Instances[0].Assigned = -1, m.Time
+			}
+			if m.Time == handover {
+				m.assign(0, 1)
+			}
+			return m.observe()
+		}
+		m.Instances[0].Process = "app1#1"
+		if unchecked, err := c.Await(t.Context()); err == nil || !strings.Contains(err.Error(), "app1#1 holds it") {
+			t.Fatalf("%+v: got %q, %v", h, unchecked, err)
+		}
+	})
+}
+
+func TestProgramMayRebalanceByHabit(t *testing.T) {
+	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		h := drawHabits(rng)
+		h.recordTime, h.commitRecords, h.commitInterval = 0, 1, pick(rng, 0, 5*time.Second)
+		m, c := newModel(h)
+		period := pick(rng, 300*time.Millisecond, 2*time.Second, 6*time.Second)
+		c.Observe = func() Snapshot {
+			if m.observe(); m.Time%period == 0 {
+				m.Instances[0].Assigned = m.Time
+			}
+			return m.observe()
+		}
+		c.Calibrate(t.Context())
+		if _, err := c.Await(t.Context()); err != nil {
+			t.Fatalf("%+v, rebalancing every %v: %v", h, period, err)
+		}
+	})
+}
+
+func TestCrashLoopEndsWithinTheAllowance(t *testing.T) {
+	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
+		h := drawHabits(rng)
+		h.recordTime, h.commitRecords, h.commitInterval = 0, 1, pick(rng, 0, 5*time.Second)
+		m, c := newModel(h)
+		c.Calibrate(t.Context())
+		m.blocked[0] = forever
+		lifetime := pick(rng, time.Second, 3*time.Second, 12*time.Second, 25*time.Second)
+		began := m.Time - 2*lifetime
+		c.Observe = func() Snapshot {
+			m.observe()
+			i := &m.Instances[0]
+			i.Started = m.Time - (m.Time-began)%lifetime
+			i.Assigned, i.Wrote, i.Produced = i.Started, m.Time, m.Time // each process writes the records before the poison message again
+			return m.observe()
+		}
+		c.ExitsAt = func(p Partition, after time.Duration) int {
+			if p.Index != 0 {
+				return 0
+			}
+			if after == 0 {
+				after = began
+			}
+			return int((m.Time-began)/lifetime - max(after-began, 0)/lifetime)
+		}
+		_, err := c.Await(t.Context())
+		if stopped, ok := errors.AsType[*Stopped](err); !ok || stopped.Waited > c.Allowance || !strings.Contains(err.Error(), "each restart fetches") {
+			t.Fatalf("%+v, exiting every %v: got %#v", h, lifetime, err)
+		}
+	})
+}
+
+func TestNextFaultWaitsForTheCommitOfASkippedRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(habits{partitions: 1, instances: 1, commitRecords: 1, commitInterval: 30 * time.Second, outputEvery: 1, isOutputKnown: true})
+		c.Calibrate(t.Context())
+		skipped := m.Partitions[0].End - 1
+		c.Observe = func() Snapshot {
+			s := m.observe()
+			if s.Partitions[0].Committed <= skipped {
+				s.Partitions[0].Missing = skipped
+			}
+			return s
+		}
+		if _, err := c.Await(t.Context()); err != nil || m.Partitions[0].Committed <= skipped {
+			t.Errorf("got %v with the commit at %d, and %d was skipped", err, m.Partitions[0].Committed, skipped)
 		}
 	})
 }

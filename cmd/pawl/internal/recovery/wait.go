@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -9,15 +10,21 @@ import (
 type wait struct {
 	*Checker
 	start, now Snapshot
-	recent     []Snapshot            // those of the last echoTime and one more, oldest first
-	advanced   map[int]time.Duration // by partition, when its committed offset last grew
-	stall      time.Duration         // until there was some work for every partition
-	stallEnded bool
+	// base is the snapshot from which progress counts: start, or the first one after the last assignment.
+	base        Snapshot
+	assignments int                   // earlier values of base under which the program made progress
+	firstOutput map[int]int64         // by partition, its end when a record that arrived after base was first done
+	recent      []Snapshot            // those of the last echoTime and one more, oldest first
+	advanced    map[int]time.Duration // by partition, when Done last grew
+	unblocked   map[int]time.Duration // by partition, when Missing last grew
+	stall       time.Duration         // until there was some work for every partition
+	stallEnded  bool
 }
 
 func (c *Checker) newWait() *wait {
 	start := c.Observe()
-	return &wait{Checker: c, start: start, now: start, recent: []Snapshot{start}, advanced: map[int]time.Duration{}}
+	return &wait{Checker: c, start: start, now: start, base: start, recent: []Snapshot{start},
+		firstOutput: map[int]int64{}, advanced: map[int]time.Duration{}, unblocked: map[int]time.Duration{}}
 }
 
 func (w *wait) elapsed() time.Duration { return w.now.Time - w.start.Time }
@@ -26,9 +33,18 @@ func (w *wait) poll() {
 	time.Sleep(pollInterval)
 	previous := w.now
 	w.now = w.Observe()
+	if w.now.lastAssignment() > previous.lastAssignment() && !w.rebalancesByHabit() {
+		w.rebase()
+	}
 	for index, p := range w.now.Partitions {
-		if p.Committed > previous.Partitions[index].Committed {
+		if p.Done > previous.Partitions[index].Done {
 			w.advanced[index] = w.now.Time
+		}
+		if p.Missing > previous.Partitions[index].Missing {
+			w.unblocked[index] = w.now.Time
+		}
+		if w.firstOutput[index] == 0 && p.Done > w.base.Partitions[index].End {
+			w.firstOutput[index] = p.End
 		}
 	}
 	w.recent = append(w.recent, w.now)
@@ -41,6 +57,63 @@ func (w *wait) poll() {
 	for _, i := range w.now.Instances {
 		w.members = max(w.members, w.membersAt(i.Joined))
 	}
+}
+
+func (s Snapshot) lastAssignment() (last time.Duration) {
+	for _, i := range s.Instances {
+		last = max(last, i.Assigned)
+	}
+	return last
+}
+
+// rebase discards the evidence so far, since a partition may have gone to a consumer that is dead.
+func (w *wait) rebase() {
+	for _, at := range w.advanced {
+		if at > w.base.Time {
+			w.assignments++
+			break
+		}
+	}
+	w.base = w.now
+	clear(w.firstOutput)
+}
+
+// rebalancesByHabit is true of a program whose assignments may never last, such as one that exits after each batch.
+func (w *wait) rebalancesByHabit() bool { return w.assignments >= maxAssignments }
+
+// isOverdue reports whether the allowance is used up. An assignment during it renews it.
+func (w *wait) isOverdue() bool {
+	return w.now.Time >= min(w.base.Time, w.start.Time+w.Allowance)+w.Allowance
+}
+
+// crashLoops describes the partitions in which restarts have not come past one record.
+func (w *wait) crashLoops() (loops []string) {
+	for index, p := range w.now.Partitions {
+		since := max(w.start.Time, w.unblocked[index])
+		if w.now.Time-since >= w.Allowance/4 && w.ExitsAt(p, since) >= minRepeatedExits && w.ExitsAt(p, 0) >= MinLoopExits {
+			loops = append(loops, fmt.Sprintf("each restart fetches %s/%d@%d again, and exits", p.Topic, p.Index, p.Missing))
+		}
+	}
+	return loops
+}
+
+// mayExitAgain reports whether processes have exited at the first missing record of a partition, and the current one
+// is too young to show that it will not. Its work on other records then proves nothing.
+func (w *wait) mayExitAgain(index int) bool {
+	p := w.now.Partitions[index]
+	isYoung := w.now.Time-w.now.Instances[p.Reader].Started < w.Allowance/4
+	return isYoung && p.Missing > 0 && w.unblocked[index] == 0 && w.ExitsAt(p, 0) >= minRepeatedExits
+}
+
+// mayCommitPastMissing reports whether the program has passed over a record, and has yet to show whether it is lost.
+// If the next fault came before that commit, a rewind would deliver the record again and hide the bug.
+func (w *wait) mayCommitPastMissing() bool {
+	for index, p := range w.now.Partitions {
+		if p.Missing < min(p.Done, w.start.Partitions[index].End) {
+			return w.elapsed() < w.Allowance/3
+		}
+	}
+	return false
 }
 
 // membersAt counts the current processes that were in their groups at a time. Standbys that take turns count once,
@@ -78,18 +151,29 @@ func (w *wait) workers(after time.Duration) (count int) {
 // stalledPartitions returns the indexes of the partitions without evidence of progress. Work counts from echo on.
 func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 	// A slow reader may work on one partition for long. One that keeps up with a partition has time for its others.
-	keepsUp := map[int]bool{}
+	keepsUp, advanced := map[int]bool{}, map[int]time.Duration{}
 	for index, p := range w.now.Partitions {
-		if p.Committed > w.recent[0].Partitions[index].End && !w.ByFetches {
+		if p.Done > w.recent[0].Partitions[index].End && !w.ByFetches {
 			keepsUp[p.Reader] = true
 		}
+		advanced[p.Reader] = max(advanced[p.Reader], w.advanced[index])
 	}
+	isSettled := w.now.Time-w.now.lastAssignment() >= min(echo, settleTime) || w.rebalancesByHabit()
 	for index, p := range w.now.Partitions {
-		isFresh := p.Committed > w.start.Partitions[index].End
-		isIdle := w.pending([]int{index}) == 0 && (w.now.InputEnded || w.elapsed() >= inputTime)
-		advances := w.advanced[index] > w.start.Time+echo
-		readerIsBusy := w.hasWorked(w.now.Instances[p.Reader], echo) && !keepsUp[p.Reader]
-		if !isFresh && !isIdle && !advances && !readerIsBusy {
+		isCommitted := p.Committed > w.base.Partitions[index].End
+		isOutput := w.firstOutput[index] > 0 && p.Done > w.firstOutput[index]
+		isIdle := w.pending([]int{index}) == 0 && (w.now.InputEnded || w.now.Time-w.base.Time >= inputTime)
+		advances := w.advanced[index] > w.base.Time+echo
+
+		reader := w.now.Instances[p.Reader]
+		worked := max(reader.Produced, advanced[p.Reader])
+		if w.ByFetches {
+			worked = max(worked, reader.Fetched)
+		}
+		readerIsBusy := worked > max(w.start.Time, reader.Started, reader.Assigned)+echo && !keepsUp[p.Reader]
+
+		hasProgress := isCommitted || isOutput || isIdle || advances || readerIsBusy
+		if !hasProgress || !isSettled || w.mayExitAgain(index) {
 			stalled = append(stalled, index)
 		}
 	}
@@ -100,7 +184,7 @@ func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 func (w *wait) pending(partitions []int) (records int64) {
 	for _, index := range partitions {
 		p := w.now.Partitions[index]
-		done := p.Committed
+		done := p.Done
 		switch {
 		case w.ByFetches:
 			done = p.Fetched

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ type Activity struct {
 	Fetched     time.Duration // a fetch that returned records
 	Confirmed   time.Duration // a heartbeat, SyncGroup or commit, which confirms its membership of a group
 	Joined      time.Duration // the first heartbeat or SyncGroup since it last left its group or was removed
+	Assigned    time.Duration // the response in which its group last gave it an assignment
 	IsMember    bool          // it has not left its group or failed a heartbeat since Confirmed
 	WriteFailed bool          // its last Produce has not succeeded
 	hasLeft     bool          // since Joined
@@ -55,13 +57,13 @@ func (a *Activity) noteOutcome(req *Request) {
 // Position is how far the clients have come in a partition.
 type Position struct {
 	Fetched, Committed int64   // the highest offsets of any client and group
-	Reader             *Client // the last one that fetched from the partition, or nil
+	Reader             *Client // the last one to which a group assigned the partition, or else that fetched from it, or nil
 }
 
 // Position returns the position in a partition.
 func (r *Relay) Position(p Partition) Position {
 	defer r.lock()()
-	position := Position{Fetched: r.fetched[p], Reader: r.readers[p]}
+	position := Position{Fetched: r.fetched[p], Reader: cmp.Or(r.assignees[p], r.readers[p])}
 	for s, offsets := range r.committed {
 		if s.Topic == p.Topic {
 			position.Committed = max(position.Committed, offsets[p.Index])

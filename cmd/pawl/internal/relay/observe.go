@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -116,18 +117,33 @@ func (r *Relay) observeResponse(req *Request, body kmsg.Response) (fetched []Ran
 	case *kmsg.SyncGroupResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
 		noteError(body.ErrorCode)
+		if body.ErrorCode == 0 {
+			r.noteAssignment(req.Client, classicAssignment(body.MemberAssignment))
+		}
 	case *kmsg.HeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
 		noteError(body.ErrorCode)
 	case *kmsg.ConsumerGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0 || body.Assignment != nil
 		noteError(body.ErrorCode)
+		if body.Assignment != nil {
+			var assigned []Partition
+			for _, t := range body.Assignment.Topics {
+				for _, index := range t.Partitions {
+					assigned = append(assigned, r.partition("", t.TopicID, index))
+				}
+			}
+			r.noteAssignment(req.Client, assigned)
+		}
 	case *kmsg.ShareGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
 		noteError(body.ErrorCode)
 	case *kmsg.StreamsGroupHeartbeatResponse:
 		req.Client.rebalancing = body.ErrorCode != 0
 		noteError(body.ErrorCode)
+		if body.ActiveTasks != nil {
+			r.noteAssignment(req.Client, nil) // a task does not name its topics
+		}
 	case *kmsg.FetchResponse:
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
@@ -199,6 +215,29 @@ func (r *Relay) noteCommitted(req *Request) {
 		}
 		r.committed[s][g.Index] = max(r.committed[s][g.Index], g.End)
 	}
+}
+
+// noteAssignment replaces the partitions of a client.
+func (r *Relay) noteAssignment(c *Client, assigned []Partition) {
+	c.activity.Assigned = r.Now()
+	maps.DeleteFunc(r.assignees, func(_ Partition, assignee *Client) bool { return assignee == c })
+	for _, p := range assigned {
+		r.assignees[p] = c
+	}
+}
+
+// classicAssignment returns the partitions of a SyncGroup response, and none if the group is not one of consumers.
+func classicAssignment(encoded []byte) (assigned []Partition) {
+	var assignment kmsg.ConsumerMemberAssignment
+	if assignment.ReadFrom(encoded) != nil {
+		return nil
+	}
+	for _, t := range assignment.Topics {
+		for _, index := range t.Partitions {
+			assigned = append(assigned, Partition{t.Topic, index})
+		}
+	}
+	return assigned
 }
 
 func (r *Relay) noteFetched(c *Client, p Partition, end int64) {

@@ -55,6 +55,7 @@ type Relay struct {
 	members     map[Member]bool
 	fetched     map[Partition]int64              // for each requested partition, the end of the records that were fetched
 	readers     map[Partition]*Client            // the last to request or to receive its records
+	assignees   map[Partition]*Client            // the last to which a consumer group assigned it
 	committed   map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
 }
 
@@ -73,7 +74,7 @@ type Member struct {
 
 // New returns a relay that passes every frame.
 func New() *Relay {
-	r := &Relay{start: time.Now(), topics: map[[16]byte]string{}, members: map[Member]bool{},
+	r := &Relay{start: time.Now(), topics: map[[16]byte]string{}, members: map[Member]bool{}, assignees: map[Partition]*Client{},
 		fetched: map[Partition]int64{}, readers: map[Partition]*Client{}, committed: map[Subscription]map[int32]int64{}}
 	r.changed.L = &r.mu
 	return r
@@ -109,13 +110,17 @@ func (r *Relay) Clients() []*Client {
 }
 
 // History returns the writes, and the fetches that returned records, oldest first.
-func (r *Relay) History() []Request {
+func (r *Relay) History() []Request { return r.Select(func(*Request) bool { return true }) }
+
+// Select returns the requests of the history that match, oldest first. The limits of a Rule apply to match.
+func (r *Relay) Select(match func(*Request) bool) (requests []Request) {
 	defer r.lock()()
-	history := make([]Request, len(r.history))
-	for i, req := range r.history {
-		history[i] = *req
+	for _, req := range r.history {
+		if match(req) {
+			requests = append(requests, *req)
+		}
 	}
-	return history
+	return requests
 }
 
 // Unsupported returns an error that names the first request whose version was too old, or nil.

@@ -98,9 +98,28 @@ func (r *Request) IsWrite() bool { return r.Kind >= Produce }
 // Succeeded reports whether the broker has responded without an error.
 func (r *Request) Succeeded() bool { return r.State >= Applied && r.ErrorCode == 0 }
 
+// IsAcknowledgedProduce reports whether a producer takes the request for written.
+func (r *Request) IsAcknowledgedProduce() bool {
+	return r.Kind == Produce && r.State == Completed && r.ErrorCode == 0 || r.IsWeaklyAcknowledged()
+}
+
 // IsWeaklyAcknowledged reports whether a producer takes the request for written before it has been replicated.
 func (r *Request) IsWeaklyAcknowledged() bool {
 	return r.Kind == Produce && (r.Producer.Acks == 0 && r.State == Forwarded || r.Producer.Acks == 1 && r.State == Completed && r.ErrorCode == 0)
+}
+
+// Records decodes the batches of a Produce. The records have their offsets only if it has succeeded.
+func (r *Request) Records(decompressor kgo.Decompressor) (records []*kgo.Record) {
+	for i, batch := range r.Batches {
+		g := r.Ranges[i]
+		opts := kgo.ProcessFetchPartitionOpts{Topic: g.Topic, Partition: g.Index}
+		decoded, _ := kgo.ProcessFetchPartition(opts, &kmsg.FetchResponseTopicPartition{Partition: g.Index, RecordBatches: batch}, decompressor, nil)
+		for position, record := range decoded.Records {
+			record.Offset = g.Start + int64(position)
+		}
+		records = append(records, decoded.Records...)
+	}
+	return records
 }
 
 // Covers reports whether a record is in one of the request's ranges.
