@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// knownLimit recognizes the cases of docs/simulation/sequences.md in which enough healthy nodes do not resume.
+// knownLimit recognizes the cases of docs/known-issues.md in which enough healthy nodes do not resume.
 func (r *run) knownLimit(p *metadata.Partition) StallReason {
 	isCutOff := func(node metadata.NodeID) bool {
 		return node != metadata.NoNode && r.hasLasting(node, scenariofile.Action.OnLinks)
