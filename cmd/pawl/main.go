@@ -1,3 +1,6 @@
+// This repeats a setting of go.mod, which "go install PACKAGE@VERSION" ignores.
+//go:debug x509negativeserial=1
+
 // Command pawl runs a Kafka-protocol broker and provides client and admin tools.
 package main
 

@@ -3,6 +3,7 @@ package packaging
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -69,4 +70,33 @@ func TestGitURL(t *testing.T) {
 
 	check(t, os.RemoveAll(clone))
 	testBinary(t, prefix+"/bin/pawl")
+}
+
+// TestGoInstall does a dry run of the manual's commands, with this repository's last commit in place of GitHub's.
+// A dry run fetches the module and loads every package, and TestGitURL shows that those compile.
+func TestGoInstall(t *testing.T) {
+	const module = "github.com/pawlbroker/pawl"
+	origin, outside := t.TempDir(), t.TempDir()
+	run(t, origin, "git", "init", "--bare", "--initial-branch=main")
+	run(t, origin, "git", "fetch", "--no-tags", repository, "HEAD:refs/heads/main")
+
+	// A module cache of its own keeps this copy of pawl from other builds. The dependencies come from the usual cache if it has them.
+	goEnv := func(name string) string { return strings.TrimSpace(run(t, outside, "go", "env", name)) }
+	for name, value := range map[string]string{
+		"GOPROXY":    "file://" + goEnv("GOMODCACHE") + "/cache/download," + goEnv("GOPROXY"),
+		"GOMODCACHE": t.TempDir(), "GOFLAGS": "-modcacherw", "GOBIN": t.TempDir(), "GONOPROXY": module, "GOSUMDB": "off",
+		"GIT_ALLOW_PROTOCOL": "file", "GIT_CONFIG_COUNT": "1",
+		"GIT_CONFIG_KEY_0": "url.file://" + origin + ".insteadOf", "GIT_CONFIG_VALUE_0": "https://" + module,
+	} {
+		t.Setenv(name, value)
+	}
+
+	plans := map[string]string{}
+	page := read(t, repository+"/docs/start/installation.md")
+	for _, match := range regexp.MustCompile(`(?m)^go install (\S+)`).FindAllStringSubmatch(page, -1) {
+		plans[match[1]] = run(t, outside, "go", "install", "-n", match[1])
+	}
+	if !strings.Contains(plans[module+"/cmd/pawl@latest"], "x509negativeserial=1") {
+		t.Error("the manual does not install the latest pawl, or that would lack the godebug setting of go.mod")
+	}
 }
