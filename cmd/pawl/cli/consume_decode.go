@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
@@ -15,9 +16,6 @@ import (
 )
 
 // This file has what --decode and --decode-key add to `pawl consume`.
-
-// maxDecodedBytes limits the JSON of one key or value.
-const maxDecodedBytes = 64 << 20
 
 type decodeFlags struct {
 	registry   string
@@ -70,17 +68,11 @@ func (d recordDecoder) close() {
 // decode replaces parts of r by their JSON. A null key or value stays null.
 func (d recordDecoder) decode(ctx context.Context, r *kgo.Record) error {
 	for _, part := range d.parts {
-		data := partOf(r, part)
+		data := recordcodec.Data(r, part)
 		if *data == nil {
 			continue
 		}
-		var header []byte
-		for _, h := range r.Headers {
-			if h.Key == part.Header() {
-				header = h.Value
-			}
-		}
-		decoded, err := d.codec.Decode(ctx, *data, header, maxDecodedBytes)
+		decoded, err := d.codec.Decode(ctx, *data, recordcodec.SchemaHeader(r, part), recordcodec.MaxDecodedBytes)
 		if err != nil {
 			return fmt.Errorf("%s: %w", part, err)
 		}

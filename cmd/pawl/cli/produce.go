@@ -143,7 +143,7 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	if f.whole && (f.allJSON || f.separator != "") {
 		return nil, Usage("--whole excludes --records and --key-separator")
 	}
-	if f.encode.key.enabled && !f.hasKey && f.separator == "" && !f.allJSON && !f.parseExported {
+	if f.encode.Key.Enabled && !f.hasKey && f.separator == "" && !f.allJSON && !f.parseExported {
 		return nil, Usage("--encode-key needs keys: give --key, --key-separator or --records")
 	}
 	acks, err := parseAcks(f.acks)
@@ -215,7 +215,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		if err != nil {
 			return err
 		}
-		if err := encoder.encode(r); err != nil {
+		if err := encoder.Encode(r); err != nil {
 			mismatched++
 			fmt.Fprintf(a.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))
 			return nil

@@ -33,9 +33,9 @@ type lineReader struct {
 
 func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lineReader {
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
-	if !f.raw && (!f.whole || f.encode.value.enabled) {
+	if !f.raw && (!f.whole || f.encode.Value.Enabled) {
 		in = textfile.NewReader(in) // normalizes the encoding and the line endings
-		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON || f.encode.enabled()
+		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON || f.encode.Enabled()
 		r.checkUTF8 = f.fromFile()
 	}
 	r.in = bufio.NewReaderSize(in, 64<<10)

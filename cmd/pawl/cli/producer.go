@@ -18,6 +18,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
@@ -367,7 +368,7 @@ func (p *producer) mayNeedRegistry(ctx context.Context) bool {
 		if len(config) > 0 {
 			return strings.EqualFold(config["confluent."+string(part)+".schema.validation"], "true")
 		}
-		_, _, err := serde.Split(*partOf(p.result.failedRecord, part), nil)
+		_, _, err := serde.Split(*recordcodec.Data(p.result.failedRecord, part), nil)
 		return err == nil
 	})
 }
