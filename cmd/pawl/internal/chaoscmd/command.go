@@ -26,7 +26,12 @@ exits is restarted.
 With an empty --input, PROGRAM appends each acknowledged value as a line to $CHAOS_DIR/acknowledged, and those are
 expected in the output.
 
-PROGRAM, --setup, --filter and --check get these environment variables:
+For a PROGRAM that writes to a database, --sink prints the ids in it, and those are compared with the input.
+
+--encode converts the input from JSON to Avro, Protobuf or JSON Schema, with a schema that --setup has registered.
+--match json:FIELD decodes any value that names a registered schema.
+
+PROGRAM, --setup, --filter, --sink and --check get these environment variables:
 
   KAFKA_BOOTSTRAP_SERVERS, PAWL_BROKERS   the cluster, which is PLAINTEXT on 127.0.0.1
   SCHEMA_REGISTRY_URL, PAWL_REGISTRY      the schema registry
@@ -48,6 +53,8 @@ func Command(a *cli.App) *cobra.Command {
 		Example: `  pawl chaos -- python3 relay.py
   pawl chaos --input orders --output invoices --match json:id --expect exactly-once -- java -jar billing.jar
   pawl chaos --input eu,us --output large --file orders.jsonl --filter 'grep large' -- ./filter.sh
+  pawl chaos --setup 'pawl schema register input-value --file order.avsc' --encode --file orders.jsonl --match json:id -- ./relay
+  pawl chaos --sink 'psql -Atc "select id from orders"' --setup 'psql -c "truncate orders"' -- python3 sink.py
   pawl chaos --seeds 1-5 --check 'node check.js' --junit chaos.xml --out chaos.html -- node sink.js`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || cmd.ArgsLenAtDash() != 0 {

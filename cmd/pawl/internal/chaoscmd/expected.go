@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // This file determines the records that a program must output.
@@ -33,7 +34,9 @@ func (r *run) readInput(ctx context.Context, f *findings) (err error) {
 	var lines bytes.Buffer
 	check := r.recordChecker() // --setup or the program may have added records
 	for _, record := range f.input {
-		if err := errors.Join(check(record, compare.Address(record)), json.NewEncoder(&lines).Encode(recordjson.From(record))); err != nil {
+		line := recordjson.From(record)
+		line.KeyDecoded, line.ValueDecoded = r.decoder.json(record, serde.Key), r.decoder.json(record, serde.Value)
+		if err := errors.Join(check(record, compare.Address(record)), json.NewEncoder(&lines).Encode(line)); err != nil {
 			return err
 		}
 	}

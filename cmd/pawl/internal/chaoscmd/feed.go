@@ -108,7 +108,12 @@ func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
 	sent := 0
 	produceUpTo := func(end int) {
 		for ; sent < end; sent++ {
-			client.Produce(ctx, r.record(sent), func(record *kgo.Record, err error) {
+			record, err := r.encodedRecord(sent)
+			if err != nil {
+				failure.CompareAndSwap(nil, new(fmt.Errorf("record %d: %w", sent+1, err)))
+				continue
+			}
+			client.Produce(ctx, record, func(record *kgo.Record, err error) {
 				if err != nil {
 					failure.CompareAndSwap(nil, &err)
 					return

@@ -52,10 +52,10 @@ func (r *run) finish(ctx context.Context) (f findings, err error) {
 			return f, err
 		}
 	}
-	open, err := r.compareOutput(&f, 0)
+	open, err := r.compareOutput(ctx, &f, 0)
 	// An open transaction hides the records behind it, which matters unless only their presence was in question.
 	if open != nil && f.stall == "" && (r.expect == exactlyOnce || f.missing() > 0) {
-		open, err = r.compareOutput(&f, r.timeout)
+		open, err = r.compareOutput(ctx, &f, r.timeout)
 	}
 	if err != nil {
 		return f, err
@@ -91,7 +91,7 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		start := time.Now()
 		r.injector.ExpireSessions()
 		pending := r.checkCommitted(f.input)
-		open, err := r.compareOutput(f, 0)
+		open, err := r.compareOutput(ctx, f, 0)
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		// still be output by mistake.
 		case f.missing() == 0 && (r.expect == atLeastOnce && r.filter == "" || errors.Is(pending, errNoCommits)):
 			if err := r.runCheck(ctx, f); err != nil || f.checkFailure == "" {
-				if len(r.outputs) == 0 {
+				if !r.comparesRecords() {
 					f.note = fmt.Sprintf("Only --check shows that the program has processed its input: %v.\n", pending)
 				}
 				return err
@@ -166,12 +166,21 @@ func (r *run) read(topics []string, patience time.Duration) (records []*kgo.Reco
 	return records, open, nil
 }
 
-// compareOutput updates f from the output topics. It counts all missing records as lost.
-func (r *run) compareOutput(f *findings, patience time.Duration) (open, err error) {
-	if len(r.outputs) == 0 {
+// readOutput is read for the output topics, or else returns the rows of the sink. f has the input.
+func (r *run) readOutput(ctx context.Context, f *findings, patience time.Duration) (records []*kgo.Record, open, err error) {
+	if r.sink == "" {
+		return r.read(r.outputs, patience)
+	}
+	records, err = r.readSink(ctx, len(f.input))
+	return records, nil, err
+}
+
+// compareOutput updates f from the output topics or the sink. It counts all missing records as lost.
+func (r *run) compareOutput(ctx context.Context, f *findings, patience time.Duration) (open, err error) {
+	if !r.comparesRecords() {
 		return nil, nil
 	}
-	if f.output, open, err = r.read(r.outputs, patience); err == nil {
+	if f.output, open, err = r.readOutput(ctx, f, patience); err == nil {
 		f.comparison = r.compare(f.expected, f.output, func(*kgo.Record) bool { return true })
 	}
 	return open, err

@@ -2,6 +2,7 @@ package chaoscmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -69,8 +70,9 @@ func guard(ctx context.Context, args []string) (exitCode int) {
 }
 
 // runGuarded runs a program and returns when it and its descendants have ended. The end of ctx kills it, and the end
-// of terminate sends it SIGTERM. env adds to the environment, and output gets each line that it prints.
-func runGuarded(ctx, terminate context.Context, args, env []string, output func(line string)) error {
+// of terminate sends it SIGTERM. env adds to the environment, and output gets each line that it prints. If stdout
+// is not nil, it gets the standard output instead.
+func runGuarded(ctx, terminate context.Context, args, env []string, stdout io.Writer, output func(line string)) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -79,7 +81,7 @@ func runGuarded(ctx, terminate context.Context, args, env []string, output func(
 	cmd.Env = append(os.Environ(), env...)
 	cmd.SysProcAttr = newProcessGroup() // so that Ctrl-C reaches only pawl chaos
 	reader, writer := io.Pipe()
-	cmd.Stdout, cmd.Stderr = writer, writer
+	cmd.Stdout, cmd.Stderr = cmp.Or[io.Writer](stdout, writer), writer
 	cmd.WaitDelay = 5 * time.Second // outside Linux, a daemon may survive and keep the output open
 	control, err := cmd.StdinPipe()
 	if err != nil {

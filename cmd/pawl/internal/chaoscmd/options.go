@@ -16,7 +16,9 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 	"github.com/pawlbroker/pawl/internal/samefile"
 )
 
@@ -43,11 +45,15 @@ type options struct {
 	rate            int
 	file            string
 	records         []*kgo.Record // of file
+	places          []string      // FILE:LINE for each of records
+	encoding        recordcodec.Flags
+	decoder         *decoder // of the current run, or nil before the first
 
 	expect, match        string
 	matcher              matcher
 	ordered, fanOut      bool
 	setup, check, filter string
+	sink                 string
 	settle, timeout      time.Duration
 	recovery             time.Duration
 
@@ -66,13 +72,15 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringArrayVar(&o.brokers.Settings, "set", nil, "set a server.properties key on every broker, key=value; may be repeated")
 	f.IntVar(&o.instances, "instances", 2, "number of instances of the program")
 	f.StringSliceVar(&o.inputs, "input", []string{"input"}, "`topics` among which the input is divided; empty for a program that only produces")
-	f.StringSliceVar(&o.outputs, "output", nil, "`topics` to compare with the input (default \"output\", or none with --check)")
+	f.StringSliceVar(&o.outputs, "output", nil, "`topics` to compare with the input (default \"output\", or none with --sink or --check)")
+	f.StringVar(&o.sink, "sink", "", "shell `command` that prints the ids that the program has stored, one per line; it runs several times")
 	f.BoolVar(&o.fanOut, "fan-out", false, "require each record in every output instead of in one (default: if over a quarter are in several)")
 	f.IntVar(&o.partitions, "partitions", 3, "partitions of each topic")
 	f.IntVar(&o.rate, "rate", 20, "generated records per second, with the value {\"id\":N} and the header id")
 	f.StringVar(&o.file, "file", "", "feed this file instead, spread over the duration: a value per line, or the output of pawl consume --json")
+	o.encoding.Add(f)
 	f.StringVar(&o.expect, "expect", atLeastOnce, "at-least-once or exactly-once")
-	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value)")
+	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value, or json:id with --sink)")
 	f.BoolVar(&o.ordered, "ordered", false, "also require that records keep their keys, and their order within a key and an output")
 	f.StringVar(&o.filter, "filter", "", "shell `command` that reads input.jsonl and prints the lines that must be output")
 	f.StringVar(&o.setup, "setup", "", "shell `command` to run before the program starts")
@@ -88,8 +96,11 @@ func (o *options) register(f *pflag.FlagSet) {
 
 // complete checks the flags and derives the other fields.
 func (o *options) complete() (err error) {
-	if !o.flags.Changed("output") && o.check == "" {
+	if !o.flags.Changed("output") && o.check == "" && o.sink == "" {
 		o.outputs = []string{"output"}
+	}
+	if o.sink != "" {
+		o.match = cmp.Or(o.match, defaultSinkMatch)
 	}
 	if !o.flags.Changed("recovery") {
 		o.recovery = max(defaultRecovery, o.timeout)
@@ -97,17 +108,14 @@ func (o *options) complete() (err error) {
 	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances, true)
 	_, programErr := exec.LookPath(o.program[0])
 	if err := cmp.Or(o.checkCombinations(), checkRange("instances", o.instances, 32), checkRange("partitions", o.partitions, 100),
-		checkRange("rate", o.rate, 10_000), o.brokers.Validate(), faultsErr, programErr, o.parseSeeds()); err != nil {
+		checkRange("rate", o.rate, 10_000), o.brokers.Validate(), faultsErr, programErr, o.parseSeeds(), o.encoding.Validate(o.flags.Changed)); err != nil {
 		return err
 	}
 	if o.matcher, err = parseMatcher(o.match); err != nil {
 		return err
 	}
 	if o.file != "" {
-		if o.records, err = readRecords(o.file, o.recordChecker()); err == nil && len(o.records) == 0 {
-			return fmt.Errorf("%s has no records", o.file)
-		}
-		return err
+		return o.readFile()
 	}
 	if _, ok := o.matcher(generate(0)); len(o.inputs) > 0 && (!ok || o.match == "key") {
 		return fmt.Errorf("--match %s does not identify the generated records; use value, header:id or json:id, or give --file", o.match)
@@ -115,19 +123,49 @@ func (o *options) complete() (err error) {
 	return nil
 }
 
+// readFile sets the records. It leaves the check of those that need the registry to prepareInput.
+func (o *options) readFile() (err error) {
+	check := o.recordChecker()
+	o.records, err = readRecords(o.file, func(r *kgo.Record, place string) error {
+		o.places = append(o.places, place)
+		_, _, noSchema := splitPart(r, serde.Value)
+		if o.encoding.Enabled() || noSchema == nil {
+			return nil
+		}
+		return check(r, place)
+	})
+	if err == nil && len(o.records) == 0 {
+		return fmt.Errorf("%s has no records", o.file)
+	}
+	return err
+}
+
+// comparesRecords reports whether there are output topics or a sink to compare with the input.
+func (o *options) comparesRecords() bool { return len(o.outputs) > 0 || o.sink != "" }
+
 func (o *options) checkCombinations() error {
 	topics := slices.Sorted(slices.Values(slices.Concat(o.inputs, o.outputs)))
 	switch given := o.flags.Changed; {
 	case o.expect != atLeastOnce && o.expect != exactlyOnce:
 		return fmt.Errorf("--expect %s: want %s or %s", o.expect, atLeastOnce, exactlyOnce)
-	case len(o.outputs) == 0 && o.check == "":
-		return errors.New("nothing to check: give --output or --check")
-	case len(o.outputs) == 0 && (given("expect") || given("match") || o.ordered || o.filter != ""):
-		return errors.New("--expect, --match, --ordered and --filter need --output")
+	case given("sink") && o.sink == "":
+		return errors.New("--sink needs a command")
+	case o.sink != "" && len(o.outputs) > 0:
+		return errors.New("give --sink or --output, not both")
+	case o.sink != "" && o.ordered:
+		return errors.New("--sink excludes --ordered, since a list of ids does not show the order of the writes; judge that with --check")
+	case !o.comparesRecords() && o.check == "":
+		return errors.New("nothing to check: give --output, --sink or --check")
+	case !o.comparesRecords() && (given("expect") || given("match") || o.ordered || o.filter != ""):
+		return errors.New("--expect, --match, --ordered and --filter need --output; all but --ordered also work with --sink")
 	case given("fan-out") && len(o.outputs) < 2:
 		return errors.New("--fan-out needs several topics in --output")
 	case len(o.inputs) == 0 && (o.file != "" || o.filter != "" || given("rate") || given("settle")):
 		return errors.New("an empty --input excludes --file, --filter, --rate and --settle")
+	case len(o.inputs) == 0 && (o.sink != "" || o.encoding.Enabled()):
+		return errors.New("an empty --input excludes --sink, --encode and --encode-key")
+	case o.encoding.Key.Enabled && o.file == "":
+		return errors.New("--encode-key needs --file, since the generated keys are not JSON")
 	case len(topics) > 0 && topics[0] == "":
 		return errors.New("--input or --output has an empty name in its list")
 	case len(slices.Compact(slices.Clone(topics))) < len(topics):

@@ -16,19 +16,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/schemacmd"
 )
 
 // TestMain lets the test binary stand for pawl and for the program under test.
 func TestMain(m *testing.M) {
 	switch args := append(os.Args[1:], ""); args[0] {
-	case "chaos", "group", guardName:
+	case "chaos", "group", "schema", guardName:
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 		app := cli.New(os.Stdin, os.Stdout, os.Stderr, os.Getenv)
 		root := app.Root()
-		root.AddCommand(Command(app), GuardCommand())
+		root.AddCommand(Command(app), GuardCommand(), schemacmd.Command(app))
 		code := app.Execute(ctx, root, os.Args[1:])
 		stop()
 		os.Exit(code)
+	case "payload-program":
+		fmt.Println(payloadProgram(args[1]))
+		os.Exit(1)
 	case "program":
 		fmt.Println(program(args[1]))
 		os.Exit(1)

@@ -117,21 +117,23 @@ func (r *run) summary(f findings) string {
 	if r.filter != "" {
 		parts = append(parts, fmt.Sprint(len(f.expected), " selected"))
 	}
-	if len(r.outputs) > 0 {
+	if r.comparesRecords() {
 		parts = append(parts, fmt.Sprint(len(f.output), " out"))
 	}
 	return strings.Join(append(parts, plural.Count(len(r.injector.Injected), "fault")), ", ")
 }
 
 func (r *run) explain(f findings) (text string, evidence []relay.Request) {
-	text, evidence = r.injector.Explain(append(f.problems, namedByCheck(f)...))
+	text, evidence = r.injector.Explain(append(f.problems, r.namedByCheck(f)...))
 	for _, p := range f.problems {
-		if p.Kind == compare.Lost && len(p.Records) == len(f.expected) {
+		if allLost := p.Kind == compare.Lost && len(p.Records) == len(f.expected); allLost && r.sink != "" {
+			text += fmt.Sprintf("No line of --sink matches the input. Each must be the %s of one record (--match), and nothing else.\n", r.match)
+		} else if allLost {
 			text += fmt.Sprintf("No record of the topic %q matches the input. Check --output, and give --match if the program changes records.\n",
 				strings.Join(p.Topics.OutputNames, ","))
 		}
 	}
-	if strings.Contains(text, faults.NeverProduced) && r.filter == "" {
+	if (strings.Contains(text, faults.NeverProduced) || strings.Contains(text, faults.NeverStored)) && r.filter == "" {
 		text += "If the program drops records on purpose, select the others with --filter, or judge the results with --check.\n"
 	}
 	return f.stall + f.checkFailure + text + f.note, evidence
@@ -140,12 +142,12 @@ func (r *run) explain(f findings) (text string, evidence []relay.Request) {
 var recordAddress = regexp.MustCompile(`[\w.-]+/\d+@\d+`)
 
 // namedByCheck returns the input records that --check has printed as TOPIC/PARTITION@OFFSET.
-func namedByCheck(f findings) []compare.Problem {
+func (r *run) namedByCheck(f findings) []compare.Problem {
 	addresses := recordAddress.FindAllString(f.checkFailure, -1)
-	p := compare.Problem{Kind: "named by --check", Topics: compare.Topics{Identify: compare.ByKeyAndValue}}
+	p := compare.Problem{Kind: "named by --check", Topics: compare.Topics{Identify: r.decoder.byKeyAndValue}}
 	for _, r := range f.input {
 		if slices.Contains(addresses, compare.Address(r)) {
-			p.Records, p.Input = append(p.Records, compare.ByKeyAndValue(r)), append(p.Input, r)
+			p.Records, p.Input = append(p.Records, p.Topics.Identify(r)), append(p.Input, r)
 		}
 	}
 	if len(p.Input) == 0 {

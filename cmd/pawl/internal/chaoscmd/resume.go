@@ -80,16 +80,16 @@ func (r *run) snapshot() recovery.Snapshot {
 	return s
 }
 
-// lacksOutput implements recovery.Checker.LacksOutput. Without output topics, it has to assume the worst.
+// lacksOutput implements recovery.Checker.LacksOutput. Without output topics or a sink, it has to assume the worst.
 func (r *run) lacksOutput(ctx context.Context, partitions []recovery.Partition) (bool, error) {
-	if len(r.outputs) == 0 {
+	if !r.comparesRecords() {
 		return true, nil
 	}
 	var f findings
 	if err := r.readInput(ctx, &f); err != nil && !errors.Is(err, errNoneSelected) {
 		return false, err
 	}
-	output, _, err := r.read(r.outputs, 0)
+	output, _, err := r.readOutput(ctx, &f, 0)
 	isOutside := func(record *kgo.Record) bool {
 		return !slices.ContainsFunc(partitions, func(p recovery.Partition) bool {
 			return p.Topic == record.Topic && p.Index == record.Partition && p.Committed <= record.Offset && record.Offset < p.End
@@ -113,9 +113,11 @@ func (r *run) notChecked() []string {
 	}
 	hasOutputs := len(r.outputs) > 0
 	addIf(!hasOutputs, "output topics (--output)")
-	addIf(hasOutputs && r.expect != exactlyOnce, "duplicates (--expect exactly-once)")
+	addIf(r.comparesRecords() && r.expect != exactlyOnce, "duplicates (--expect exactly-once)")
 	addIf(hasOutputs && !r.ordered, "order (--ordered)")
-	addIf(r.check == "" || r.stop != nil, "effects outside the output topics (--check)")
+	lacksCheck := r.check == "" || r.stop != nil
+	addIf(lacksCheck && r.sink == "", "effects outside the output topics (--check)")
+	addIf(lacksCheck && r.sink != "", "order, and effects other than the ids in the sink (--check)")
 	omitted := slices.DeleteFunc(faults.Names(), func(name string) bool {
 		return slices.ContainsFunc(r.injector.Injected, func(f faults.Fault) bool { return f.Name == name })
 	})

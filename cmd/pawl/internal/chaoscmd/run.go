@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/deployment"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
@@ -30,10 +31,11 @@ type run struct {
 	progressMu sync.Mutex
 	progress   io.Writer
 	dir        string               // CHAOS_DIR
-	direct     deployment.Endpoints // for --setup, --filter and --check; they bypass the relay
+	direct     deployment.Endpoints // for the decoder and the user's commands; they bypass the relay
 	cluster    *deployment.Deployment
 	injector   *faults.Injector
 	running    []*faults.Instance
+	encoders   map[string]recordcodec.Encoder // by input topic
 
 	work      *workTracker
 	checker   recovery.Checker
@@ -100,10 +102,17 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 	if r.direct, err = r.cluster.Serve(serving, r.cluster.Addrs(), func(localcluster.Service) bool { return false }); err != nil {
 		return found, err
 	}
+	if err := r.connectRegistry(serving); err != nil {
+		return found, err
+	}
+	defer func() { err = cmp.Or(r.decoder.err(), err) }()
 	if err := r.prepare(ctx); err != nil {
 		return found, err
 	}
 	if err := r.startProgram(ctx); err != nil {
+		return found, err
+	}
+	if err := r.checkSinkIsNew(ctx); err != nil {
 		return found, err
 	}
 	injectErr := r.feedAndInject(ctx)
@@ -116,7 +125,7 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 	return found, err
 }
 
-// prepare creates the topics and runs --setup.
+// prepare creates the topics, runs --setup, and checks the input.
 func (r *run) prepare(ctx context.Context) error {
 	for _, topic := range slices.Concat(r.inputs, r.outputs) {
 		// The records of a file may have old timestamps.
@@ -129,7 +138,7 @@ func (r *run) prepare(ctx context.Context) error {
 			return fmt.Errorf("--setup: %w", err)
 		}
 	}
-	return nil
+	return r.prepareInput(ctx)
 }
 
 // startProgram returns once as many processes have connected as there are instances, and all of the input's
@@ -184,7 +193,7 @@ func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int
 	}
 	if err == nil {
 		env := append(r.environment(endpoints), fmt.Sprint("CHAOS_INSTANCE=", instance))
-		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, r.printer(client.Name)), errors.New("exit status 0"))
+		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, nil, r.printer(client.Name)), errors.New("exit status 0"))
 	}
 	if ctx.Err() == nil && !client.IsClosed() {
 		fmt.Fprintf(&r.printed, "%s exited: %v\n", client.Name, err)
@@ -248,9 +257,14 @@ func (r *run) inject(ctx context.Context) error {
 
 // shell runs a command of the user, whose connections bypass the relay.
 func (r *run) shell(ctx context.Context, command string, output func(line string)) error {
+	return r.shellTo(ctx, command, nil, output)
+}
+
+// shellTo is shell with the argument stdout of runGuarded.
+func (r *run) shellTo(ctx context.Context, command string, stdout io.Writer, output func(line string)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, fmt.Errorf("still running after --timeout %v", r.timeout))
 	defer cancel()
-	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.direct), output)
+	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.direct), stdout, output)
 	return cmp.Or(context.Cause(ctx), err)
 }
 

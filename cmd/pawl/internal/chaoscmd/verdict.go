@@ -22,10 +22,13 @@ type comparison struct {
 // missing returns the number of expected records that are not in the output.
 func (c comparison) missing() int { return c.counts[compare.Lost] + c.counts[compare.Unprocessed] }
 
-// compare compares the records of all output topics with the expected ones.
+// compare compares the records of all output topics, or the rows of the sink, with the expected ones.
 func (o *options) compare(expected, output []*kgo.Record, isProcessed func(*kgo.Record) bool) comparison {
 	c := comparison{counts: map[string]int{}}
 	parts := []compare.Topics{{Input: expected, Output: output, OutputNames: o.outputs, Identify: o.identify}}
+	if o.sink != "" {
+		parts[0].IsSink, parts[0].Identify = true, o.identifyWithRows
+	}
 	// If the outputs were taken together, the copy of a record in one would hide its loss in another.
 	shared := o.countShared(output)
 	if o.fanOut || !o.flags.Changed("fan-out") && 4*shared > len(expected) {

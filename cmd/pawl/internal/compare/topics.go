@@ -12,6 +12,7 @@ type Topics struct {
 	Input, Output []*kgo.Record
 	OutputNames   []string // the topics of Output
 	OtherOutputs  []string // the topics with copies of their own, which are compared separately
+	IsSink        bool     // Output is the rows of a store outside Kafka
 	// Identify returns the parts of a record that the application preserves.
 	Identify func(*kgo.Record) Record
 }

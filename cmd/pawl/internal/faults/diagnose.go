@@ -13,6 +13,9 @@ import (
 // NeverProduced is in the explanation of a record that the application may have dropped on purpose.
 const NeverProduced = "No Produce carried it."
 
+// NeverStored takes the place of NeverProduced if the output is a sink.
+const NeverStored = "Its offset was committed, but it is not in the sink."
+
 // Processed returns a function that reports whether the application is past a record of the input: all groups of
 // its topic have committed it or, if no process has joined a group, it was fetched.
 func (in *Injector) Processed() (func(*kgo.Record) bool, error) {
@@ -59,6 +62,8 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 		return "It is not lost: the application has stopped short of it. Look for a consumer that has stalled, or that does not commit."
 	case p.Kind == compare.Unexpected:
 		return ""
+	case p.Kind == compare.Duplicated && p.Topics.IsSink && produce == nil:
+		return "A record can be delivered again. Make the write idempotent, for example with a unique key, or store the offsets in the same database transaction."
 	case p.Kind == compare.Reordered && produce != nil && !produce.Producer.Idempotent:
 		return "The producer is not idempotent, so a retry can overtake. Set enable.idempotence=true."
 	case p.Kind == compare.Duplicated && produce != nil && !produce.Producer.Idempotent && produce.State != relay.Completed:
@@ -84,6 +89,9 @@ func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
 	}
 	if produce == nil && fetch != nil && (in.isDuring("registry-outage", fetch) || in.isDuring("proxy-outage", commit)) {
 		return "The application skipped it while HTTP requests were failing. After status 503, retry or exit without committing."
+	}
+	if produce == nil && p.Topics.IsSink {
+		return NeverStored + " Commit offsets only after the write has succeeded, also at shutdown, and check that enable.auto.commit is false."
 	}
 	if produce == nil {
 		return NeverProduced + " The application or its client dropped it, or ended before sending it.\n" + cause

@@ -31,6 +31,9 @@ type Record struct {
 	Value       *string  `json:"value"`
 	ValueBase64 []byte   `json:"value_base64,omitempty"`
 	Headers     []Header `json:"headers,omitempty"`
+	// KeyDecoded and ValueDecoded repeat a part that names a schema, as JSON. Only pawl chaos sets them.
+	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
+	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
 }
 
 // Header is a header of a Record. If KeyBase64 is set, Key is only an approximation.
@@ -113,6 +116,9 @@ func Parse(line []byte) (*kgo.Record, error) {
 	case parsed.Key != nil && parsed.KeyBase64 != nil, parsed.Value != nil && parsed.ValueBase64 != nil,
 		slices.ContainsFunc(parsed.Headers, func(h Header) bool { return h.Value != nil && h.ValueBase64 != nil }):
 		return nil, errors.New("a field is given both as text and in base64")
+	case parsed.KeyDecoded != nil && parsed.Key == nil && parsed.KeyBase64 == nil,
+		parsed.ValueDecoded != nil && parsed.Value == nil && parsed.ValueBase64 == nil:
+		return nil, errors.New("key_decoded and value_decoded only describe a key and a value, and cannot replace them")
 	case parsed.Timestamp != nil && (*parsed.Timestamp > MaxTimestamp || *parsed.Timestamp < -MaxTimestamp):
 		return nil, fmt.Errorf("timestamp %d is not between the years 1678 and 2262: give milliseconds, or null for the current time", *parsed.Timestamp)
 	}

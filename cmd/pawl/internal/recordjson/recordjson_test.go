@@ -47,6 +47,7 @@ func TestParseRejects(t *testing.T) {
 		``, `null`, `[]`, `{"value":"a"`, `{"value":"a"} x`, `{"valu":"a"}`, `{"value":7}`, `{"value_base64":"!"}`,
 		`{"value":"a","value_base64":"YQ=="}`, `{"pawl_record":2}`, `{"timestamp":1700000000000000}`,
 		`{"headers":[{"key":"h","value":"a","value_base64":"YQ=="}]}`, "{\"value\":\"\xff\"}",
+		`{"value_decoded":{"id":7}}`, `{"value":"a","key_decoded":"k"}`,
 	} {
 		if r, err := Parse([]byte(line)); err == nil {
 			t.Errorf("%q gives %+v", line, r)

@@ -110,8 +110,13 @@ func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (
 	if err != nil {
 		return Decoded{}, err
 	}
+	return r.Decode(ctx, payload, maxBytes)
+}
+
+// Decode is Codec.Decode for a payload that Split has returned with the id of r.
+func (r *Registered) Decode(ctx context.Context, payload []byte, maxBytes int) (Decoded, error) {
 	decoded := Decoded{ID: r.ID, Format: r.Format}
-	err = r.use(ctx, func(s schema.Schema) (err error) {
+	err := r.use(ctx, func(s schema.Schema) (err error) {
 		decoded.JSON, err = s.Decode(payload, maxBytes)
 		return err
 	})
