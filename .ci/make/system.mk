@@ -8,7 +8,7 @@ REQUESTS   ?= 100000
 interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
 	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
 
-test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript")
+test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, sqlite3, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript avro sqlite outbox")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
 		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
 

@@ -6,8 +6,17 @@ JAVA  = $(CHAOS) --input orders --output invoices --match header:id --expect exa
 	java -XX:TieredStopAtLevel=1 -cp 'target/classes:target/dependency/*' Processor
 NODE  = $(CHAOS) --check 'node check.js' -- node sink.js
 
-.PHONY: all lint pytest junit python java javascript
-all: lint pytest junit python java javascript
+# These are the commands of docs/applications/payloads-and-sinks.md.
+AVRO   = $(CHAOS) --input orders --output invoices --match json:id \
+	--setup 'pawl schema register orders-value --file order.avsc' --encode --file orders.jsonl \
+	-- .venv/bin/python avro_relay.py
+SQLITE = $(CHAOS) --expect exactly-once \
+	--sink 'sqlite3 -cmd ".timeout 30000" "$$CHAOS_DIR/shop.db" "select id from orders"' \
+	-- .venv/bin/python sqlite_sink.py
+OUTBOX = $(CHAOS) --input '' --output events -- .venv/bin/python outbox.py
+
+.PHONY: all lint pytest junit python java javascript avro sqlite outbox
+all: lint pytest junit python java javascript avro sqlite outbox
 
 lint: python/.venv/bin/pytest javascript/node_modules
 	cd python && .venv/bin/mypy --strict *.py
@@ -32,6 +41,19 @@ java:
 javascript: javascript/node_modules
 	cd javascript && $(NODE)
 	cd javascript && $(NODE) --buggy | grep -A 100 'violation: --check failed'
+
+avro: python/.venv/bin/pytest
+	cd python && seq 2000 | sed 's/.*/{"id":&,"cents":1250}/' > orders.jsonl
+	cd python && $(AVRO)
+	cd python && $(AVRO) --buggy | grep -A 100 'violation: [0-9]* lost'
+
+sqlite: python/.venv/bin/pytest
+	cd python && $(SQLITE)
+	cd python && $(SQLITE) --buggy | grep -A 100 'violation: [0-9]* lost'
+
+outbox: python/.venv/bin/pytest
+	cd python && $(OUTBOX)
+	cd python && $(OUTBOX) --buggy | grep -A 100 'violation: [0-9]* lost'
 
 python/.venv/bin/pytest:
 	cd python && python3 -m venv .venv && .venv/bin/pip install --quiet --no-compile --requirement requirements.txt
