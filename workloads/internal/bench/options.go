@@ -61,7 +61,7 @@ var presets = map[string]map[string]string{
 	},
 	"throughput": {
 		"rows":        "single*,bulk*,keyed-16k*,raw-small,java-prod*",
-		"modes":       "defaults,synced",
+		"modes":       "defaults,synced,unsynced",
 		"rounds":      "6",
 		"slow-rounds": "6",
 		"duration":    "2s",
