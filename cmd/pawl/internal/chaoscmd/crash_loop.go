@@ -64,7 +64,7 @@ func (r *run) findCrashLoops(input []*kgo.Record) (loops []crashLoop) {
 }
 
 // explainCrashLoops returns "" without any. The requests cannot show at which record of a batch a process exits.
-func explainCrashLoops(loops []crashLoop) (text string) {
+func (r *run) explainCrashLoops(loops []crashLoop) (text string) {
 	const maxLoops, maxRecords = 3, 3
 	if len(loops) == 0 {
 		return ""
@@ -73,7 +73,7 @@ func explainCrashLoops(loops []crashLoop) (text string) {
 		first, last := loop.suspects[0], loop.suspects[len(loop.suspects)-1]
 		text += fmt.Sprintf("%d processes fetched %s-%d and exited, and none came past its first record:\n", loop.exits, compare.Address(first), last.Offset)
 		for _, record := range loop.suspects[:min(len(loop.suspects), maxRecords)] {
-			text += fmt.Sprintf("  @%d %s\n", record.Offset, faults.Describe(compare.ByKeyAndValue(record)))
+			text += fmt.Sprintf("  @%d %s\n", record.Offset, faults.Describe(r.decoder.byKeyAndValue(record)))
 		}
 	}
 	if more := len(loops) - maxLoops; more > 0 {

@@ -86,7 +86,7 @@ func (r *run) newResult(f findings, err error) (result, error) {
 		res.Verdict, res.Summary = verdictViolation, r.summary(f)
 		if loops := r.findCrashLoops(f.input); f.stall != "" && len(loops) > 0 {
 			res.Summary += ", crash loop at " + compare.Address(loops[0].suspects[0])
-			f.stall = explainCrashLoops(loops) // which also explains the unprocessed records
+			f.stall = r.explainCrashLoops(loops) // which also explains the unprocessed records
 			f.problems = slices.DeleteFunc(f.problems, func(p compare.Problem) bool { return p.Kind == compare.Unprocessed })
 			if len(f.problems) == 0 {
 				faultLog = ""

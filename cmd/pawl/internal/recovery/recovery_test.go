@@ -231,6 +231,8 @@ func TestCrashLoopEndsWithinTheAllowance(t *testing.T) {
 		m, c := newModel(h)
 		c.Calibrate(t.Context())
 		m.blocked[0] = forever
+		time.Sleep(h.commitInterval) // for the commit of the records before it
+		m.observe()
 		lifetime := pick(rng, time.Second, 3*time.Second, 12*time.Second, 25*time.Second)
 		began := m.Time - 2*lifetime
 		c.Observe = func() Snapshot {
