@@ -96,7 +96,9 @@ func (j *injection) emptyCaches() {
 	defer j.Work.PauseInput()()
 	commits := j.hasSent(hasCommitted)
 	if commits {
-		j.delay(maxDelay, func() bool { return !j.Work.HasUncommitted() })
+		const quietTime = 400 * time.Millisecond // a Produce that is under way may be written without an acknowledgement
+		j.delay(quietTime, never)
+		j.delay(maxDelay, func() bool { return j.Relay.Idle() >= quietTime && !j.Work.HasUncommitted() })
 	}
 	instances := j.runningInstances()
 	for _, i := range instances {
