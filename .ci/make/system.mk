@@ -10,7 +10,7 @@ interop: ## test third-party Kafka clients against a real broker (over an hour o
 
 test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, sqlite3, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript avro sqlite outbox")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
-		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" $(EXAMPLES)
+		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" PLUGIN="$(CURDIR)/workloads/pytest-pawl" $(EXAMPLES)
 
 chaos-family: bin/pawl $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl chaos on a family of buggy and correct relays, side by side (SEED=1 selects the round; BASELINE=commit tests that build)
 	$(GO) -C workloads/internal build -o ../../bin/chaosfamily ./chaosfamily

@@ -1,6 +1,9 @@
 # Each target installs an example's dependencies. The corrected program must then pass, and the buggy one must fail.
 # pawl must be on the PATH.
 
+# A copy of this directory needs the path of the pytest plugin in pawl's source.
+PLUGIN ?= $(abspath ../../pytest-pawl)
+
 CHAOS = pawl chaos --duration 30s
 JAVA  = $(CHAOS) --input orders --output invoices --match header:id --expect exactly-once -- \
 	java -XX:TieredStopAtLevel=1 -cp 'target/classes:target/dependency/*' Processor
@@ -20,6 +23,9 @@ all: lint pytest junit python java javascript avro sqlite outbox
 
 lint: python/.venv/bin/pytest javascript/node_modules
 	cd python && .venv/bin/mypy --strict *.py
+	python/.venv/bin/ruff check --no-cache "$(PLUGIN)"
+	python/.venv/bin/ruff format --no-cache --diff "$(PLUGIN)"
+	cd python && .venv/bin/mypy --strict "$(PLUGIN)"
 	cd javascript && npm run --silent lint
 
 python: python/.venv/bin/pytest
@@ -28,6 +34,7 @@ python: python/.venv/bin/pytest
 pytest: python/.venv/bin/pytest
 	cd python && .venv/bin/pytest test_checkout.py
 	cd python && BUGGY=1 .venv/bin/pytest test_checkout.py | grep 'AssertionError: confirmed an order that was not written'
+	cd python && .venv/bin/python -B -m pytest -p no:cacheprovider "$(PLUGIN)/tests"
 
 junit:
 	cd junit && mvn --batch-mode --quiet test
@@ -56,7 +63,7 @@ outbox: python/.venv/bin/pytest
 	cd python && $(OUTBOX) --buggy | grep -A 100 'violation: [0-9]* lost'
 
 python/.venv/bin/pytest:
-	cd python && python3 -m venv .venv && .venv/bin/pip install --quiet --no-compile --requirement requirements.txt
+	cd python && python3 -m venv .venv && .venv/bin/pip install --quiet --no-compile --requirement requirements.txt "$(PLUGIN)"
 
 javascript/node_modules:
 	cd javascript && npm install --ignore-scripts --no-audit --no-fund --no-package-lock

@@ -1,8 +1,8 @@
-"""Tests checkout.py under chosen faults, with the fixture of conftest.py."""
+"""Tests checkout.py under chosen faults, with the fixture of the plugin pytest-pawl."""
 
 from checkout import place_order
 from confluent_kafka import Producer
-from conftest import Pawl
+from pytest_pawl import Pawl
 
 
 def test_rejected_order_is_not_confirmed(pawl: Pawl) -> None:
