@@ -157,7 +157,7 @@ func (r *run) outlivedOthers(node metadata.NodeID, replicas []metadata.NodeID) b
 
 func (r *run) facts(h *commitHistory) facts {
 	replicas, last := r.replicas(h), h.commits[len(h.commits)-1]
-	f := facts{TopicConfig: h.TopicConfig, hasMajority: r.hadMajority}
+	f := facts{TopicConfig: h.TopicConfig, hasMajority: r.hadMajority()}
 	f.Replication = len(replicas)
 	lostWrites := func(node metadata.NodeID) bool {
 		return h.Unsynced && r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.PowerOff })
@@ -165,15 +165,18 @@ func (r *run) facts(h *commitHistory) facts {
 	f.lostWrites = slices.ContainsFunc(replicas, lostWrites)
 	f.outlived = slices.ContainsFunc(replicas, func(node metadata.NodeID) bool { return r.outlivedOthers(node, replicas) })
 	isRecent := func(e scenariofile.Event) bool { return r.endOf(e) > last.at-quietPeriod } // a replica needs time to rejoin the ISR
+	usableEnds := r.usableEnds(replicas)
 	for _, node := range replicas {
+		isUsableEnd := slices.Contains(usableEnds, node)
+		disturbs := func(e scenariofile.Event) bool { return isRecent(e) && !(isUsableEnd && isLasting(e)) }
 		switch {
-		case !r.isHealthy(node):
+		case !r.isHealthy(node) && !isUsableEnd:
 			f.absent++
 		case r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk):
 			f.emptied++
 		case r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.UnmountJournal && isRecent(e) }):
 			f.remounted++
-		case slices.Contains(last.holders, node) && !r.hadEvent(node, isRecent):
+		case slices.Contains(last.holders, node) && !r.hadEvent(node, disturbs):
 			f.hasCurrent = true
 		}
 	}
@@ -199,7 +202,7 @@ func (r *run) judge(h *commitHistory) Judgement {
 	f := r.facts(h)
 	j := Judgement{Topic: h.Topic, Partition: h.Index, Situations: f.situations(), Lost: f.hasLost, Reported: h.reported}
 	candidates := r.replicas(h)
-	if !r.hadMajority {
+	if !r.hadMajority() {
 		candidates = r.NodeIDs()[:r.Scenario.Voters]
 	}
 	for _, node := range candidates {

@@ -51,7 +51,7 @@ type run struct {
 	obstacles    *obstacleHistory
 	histories    []*commitHistory
 	// These describe the end of the load.
-	hadMajority bool
+	controllers []metadata.NodeID // the voters that could be the controller
 	stalls      []Stall
 }
 
@@ -94,7 +94,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	cost := r.costSince(costBefore)
 	if c.Scenario != nil {
 		r.askHealth()
-		r.hadMajority = r.hasMajority()
+		r.controllers = r.possibleControllers()
 		r.stalls = r.findStalls()
 	}
 	faults.Stop()

@@ -14,7 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 )
 
@@ -45,6 +44,7 @@ type StallReason string
 const (
 	noMajority    StallReason = "no majority of the voters is healthy"
 	fewReplicas   StallReason = "fewer than min.insync.replicas of its replicas are healthy"
+	splitReplicas StallReason = "fewer than min.insync.replicas of its replicas reach each other and the controller"
 	newestAbsent  StallReason = "committed records may be only on replicas that are not healthy"
 	lostRecords   StallReason = "committed records may have been only on a lost disk"
 	diverged      StallReason = "a replica keeps committed records that the leader has lost"
@@ -90,25 +90,18 @@ func (r *run) isHealthy(node metadata.NodeID) bool {
 // hasLasting reports whether a matching event affects a node until the end.
 func (r *run) hasLasting(node metadata.NodeID, matches func(scenariofile.Action) bool) bool {
 	return slices.ContainsFunc(r.Scenario.Events, func(e scenariofile.Event) bool {
-		return e.For == 0 && !endsByItself(e) && matches(e.Action) && slices.Contains(e.Nodes, r.Machine(node).Index)
+		return isLasting(e) && matches(e.Action) && slices.Contains(e.Nodes, r.Machine(node).Index)
 	})
 }
 
-// hasMajority does not count a voter whose empty disk the quorum has yet to admit.
-func (r *run) hasMajority() bool {
-	stopsVoting := func(a scenariofile.Action) bool { return a != scenariofile.UnmountJournal }
-	voting := 0
-	for _, m := range r.Machines[:r.Scenario.Voters] {
-		wasEmptied := r.Exempt.Holds(exempt.Node(m.NodeID()), exempt.ReplacedDisk)
-		if !r.hasLasting(m.NodeID(), stopsVoting) && (!wasEmptied || m.Serving() && m.IsSoleVoterWithID()) {
-			voting++
-		}
-	}
-	return 2*voting > r.Scenario.Voters
-}
+func isLasting(e scenariofile.Event) bool { return e.For == 0 && !endsByItself(e) }
 
 func (r *run) stallReason(name history.Partition) StallReason {
-	if reason := r.judge(r.history(name)).stallReason(); reason != "" {
+	h := r.history(name)
+	switch reason := r.judge(h).stallReason(); {
+	case reason == fewReplicas && r.lacksOnlyLinks(h):
+		return splitReplicas
+	case reason != "":
 		return reason
 	}
 	p, _ := cluster.FindPartition(r.Check.Newest(), name)
@@ -129,7 +122,7 @@ func (r *run) hiddenFrom(name history.Partition) string {
 		}
 	}
 	controller := r.Controller()
-	if controller == nil || !r.hasMajority() {
+	if controller == nil || !r.hadMajority() {
 		return ""
 	}
 	image := controller.Node.Image()
