@@ -38,7 +38,7 @@ internal-topics: {__consumer_offsets: {replicas: [[1], [2]]}, __pawl_schemas: {r
 		requireMatches(t, output,
 			`__consumer_offsets \(groups.* stops +node-2 `, `__pawl_schemas \(the schema registry\) +stops +node-3 `,
 			`__transaction_state was not examined`, `times are simulated.* Real clients add their own timeouts`,
-			`kill/node-2/lasting +[\d.]+ +- +stuck +\([\d.]+\) `)
+			`kill/node-2/lasting +[\d.]+ +- +stuck, others 0 +\([\d.]+\) `)
 	}
 	requireMatches(t, readText(t, page), `class="stuck"><a href="#kill%2fnode-3`)
 }
@@ -83,5 +83,28 @@ func racklessNodes(count int) string {
 func TestIncidentsOfAHundredBrokers(t *testing.T) {
 	file := writeScenario(t, racklessNodes(100)+"topics: {wide: {partitions: 200000}, weak: {replicas: [[70, 99]], min.insync.replicas: 2}}")
 	requireMatches(t, requireOutput(t, 0, "Times and lost records were not examined", "incidents", "--scenario", file, "--stops"), `weak +stops +node-70, node-99 `)
-	requireMatches(t, requireOutput(t, 0, "0 failed", "incidents", "--scenario", file, "kill/node-99"), `kill/node-99/lasting +stuck .* 1, others [\d.]+ s `)
+	requireMatches(t, requireOutput(t, 0, "0 failed", "incidents", "--scenario", file, "kill/node-99"), `kill/node-99/lasting +stuck, others [\d.]+ `)
+}
+
+// The strict topic has the most replicas, and the node ids differ from the simulator's own.
+const strictLayout = `{zones: {a: [10], b: [20], c: [30]}, voters: [10, 20, 30], topics: {
+  strict: {replicas: [[20, 30, 10]], min.insync.replicas: 3}, orders: {replicas: [[20, 10], [10, 30]]}}}`
+
+func TestStrictTopicHidesNoOtherTime(t *testing.T) {
+	page := filepath.Join(t.TempDir(), "page.html")
+	text := requireOutput(t, 0, "0 failed", "incidents", "--scenario", writeScenario(t, strictLayout), "pause/node-20", "--out", page)
+	requireMatches(t, text, `pause/node-20/lasting +stuck, others [1-9][\d.]* +- +\([\d.]+\) +\([\d.]+\) +1 `)
+	requireMatches(t, readText(t, page), `<td class="short"><a [^>]*>[1-9][\d.]*</a><div class="stuck"><a [^>]*>stuck: strict</a>`)
+}
+
+func TestLinkIncidentNamesItsNodesTopicsAndCause(t *testing.T) {
+	page := filepath.Join(t.TempDir(), "page.html")
+	text := requireOutput(t, 0, "0 failed", "incidents", "--scenario", writeScenario(t, strictLayout), "cut/voter+voter/lasting", "--out", page)
+	for _, output := range []string{text, regexp.MustCompile(`</?td>`).ReplaceAllString(readText(t, page), " ")} {
+		requireMatches(t, output, `strict +stops +the link between node-20 and node-30 +the ISR is below min.insync.replicas`, `voter is node-20 and node-30`)
+	}
+	requireMatches(t, text, `strict-0 +fewer than min.insync.replicas of its replicas reach each other`)
+	if strings.Contains(text, "majority") {
+		t.Errorf("both nodes still reach the controller: %s", text)
+	}
 }

@@ -147,8 +147,9 @@ func (r *run) sturdiestPartition(leader metadata.NodeID) history.Partition {
 		}
 		return 0
 	}
+	canSpareReplica := func(p partition) int { return min(1, max(0, p.Replication-p.MinISR)) }
 	return slices.MaxFunc(r.partitions, func(a, b partition) int {
-		return cmp.Or(a.Replication-b.Replication, b.MinISR-a.MinISR, rank(a)-rank(b))
+		return cmp.Or(canSpareReplica(a)-canSpareReplica(b), a.Replication-b.Replication, b.MinISR-a.MinISR, rank(a)-rank(b))
 	}).Partition
 }
 

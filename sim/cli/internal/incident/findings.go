@@ -10,13 +10,13 @@ import (
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 )
 
-// Finding is a lasting harm that the failure of one node or one zone does. The JSON names are a stable interface.
+// Finding is a lasting harm that the failure of one node, one zone or some links does. The JSON names are a stable interface.
 type Finding struct {
 	Topics []string `json:"topics"`
 	// Dependents says what stops along with an internal topic.
 	Dependents string `json:"dependents,omitempty"`
 	harm
-	// Victims lists the nodes and zones that each do this harm, and Example is one of those incidents.
+	// Victims lists the nodes, zones or links that each do this harm, and Example is one of those incidents.
 	Victims []string `json:"victims"`
 	Example string   `json:"example"`
 }
@@ -50,18 +50,49 @@ func (m topicsByHarm) stopped() (topics []string) {
 	return slices.Clone(sortedSet(topics)) // without the capacity of the duplicates
 }
 
+// examinesLinks reports whether some links of a user's layout fail for good, under the layout's own load.
+func (in Incident) examinesLinks() bool {
+	return in.layout.isUsers() && in.fault.OnLinks() && in.length == lasting && in.variant == together
+}
+
+// pairIDs returns the ids of the victims if they are a pair in a user's layout, and otherwise nil.
+func (in Incident) pairIDs() []int {
+	if !in.layout.isUsers() || in.victims.scope != twoNodes {
+		return nil
+	}
+	return in.layout.scenario.IDs(in.victims.nodes)
+}
+
+func describePair(ids []int) string { return fmt.Sprintf("node-%d and node-%d", ids[0], ids[1]) }
+
+// describeVictims names what fails in an incident of a user's layout.
+func (in Incident) describeVictims() string {
+	switch {
+	case !in.fault.OnLinks():
+		return in.victims.name
+	case in.victims.scope == oneNode:
+		return "the links of " + in.victims.name
+	case in.victims.scope == twoNodes:
+		return "the link between " + describePair(in.pairIDs())
+	case len(in.victims.nodes) < len(in.layout.scenario.Nodes):
+		return "the links between the brokers"
+	}
+	return "all links"
+}
+
 // findingSet has the findings of each topic.
 type findingSet map[string][]Finding
 
 func (set findingSet) add(in Incident, harms topicsByHarm) {
+	victim := in.describeVictims()
 	for h, topics := range harms {
 		for _, topic := range topics {
 			i := slices.IndexFunc(set[topic], func(f Finding) bool { return f.harm == h })
 			if i < 0 {
 				i, set[topic] = len(set[topic]), append(set[topic], Finding{Dependents: dependents[topic], harm: h, Example: in.Name()})
 			}
-			if f := &set[topic][i]; !slices.Contains(f.Victims, in.victims.name) {
-				f.Victims = append(f.Victims, in.victims.name)
+			if f := &set[topic][i]; !slices.Contains(f.Victims, victim) {
+				f.Victims = append(f.Victims, victim)
 			}
 		}
 	}

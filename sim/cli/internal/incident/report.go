@@ -22,6 +22,7 @@ const model = "The times are simulated, with pawl's code and with clients that r
 	"Real clients add their own timeouts, often 30 s or more for a silent host."
 
 const legend = "The first four figures are the seconds for which the worst partition or application was stopped; stuck means that it did not resume.\n" +
+	"The time of the others is then that of the worst client which is not stuck.\n" +
 	"A time of 0 is below the threshold of an outage, - means that there was no such client, and ? that the run was not measured.\n" +
 	"A time in parentheses is not that of your cluster: the file lacks the internal topic, so the run assumed one.\n" +
 	"The applications use only the best-replicated topics, so the consumers of a stuck partition may fare worse.\n" +
@@ -34,6 +35,8 @@ type Report struct {
 	Baseline  string    `json:"baseline,omitempty"` // the other build
 	Reduction string    `json:"reduction,omitempty"`
 	Findings  []Finding `json:"findings,omitempty"`
+	// LinkFindings has the harms of broken links, and Findings those of nodes and zones.
+	LinkFindings []Finding `json:"link_findings,omitempty"`
 	// Unexamined lists the internal topics that a user's layout lacks.
 	Unexamined []string `json:"unexamined,omitempty"`
 	Incidents  []Result `json:"incidents"`
@@ -68,12 +71,15 @@ func NewReport(command string, incidents []Incident) *Report {
 
 // SetResults adds the results of the incidents' runs.
 func (rep *Report) SetResults(results []Result) {
-	set := findingSet{}
+	set, links := findingSet{}, findingSet{}
 	for _, r := range results {
 		if r.incident.examinesTopics() {
 			set.add(r.incident, r.harms)
+		} else if r.incident.examinesLinks() {
+			links.add(r.incident, r.harms)
 		}
 	}
+	rep.LinkFindings = links.merge()
 	rep.Incidents, rep.Reduction, rep.simulated = results, rep.layout.Reduction, set.merge()
 	rep.Findings = slices.SortedStableFunc(slices.Values(slices.Concat(rep.counted, rep.simulated)), compareFindings)
 }
@@ -139,10 +145,23 @@ func (rep *Report) summary() []string {
 	if slices.ContainsFunc(rep.layout.placements, func(p placement) bool { return p.config.Acks != -1 || p.config.Unsynced }) {
 		lines = append(lines, "Losses depend on timing: a topic without acks=all, or with pawl.flush=os, can lose records even if these runs show none.")
 	}
+	if pairs := rep.pairs(); pairs != nil {
+		lines = append(lines, "One pair of nodes stands for all with the same roles: "+strings.Join(pairs, "; ")+".")
+	}
 	if rep.Reduction != "" {
 		lines = append(lines, rep.Reduction)
 	}
 	return lines
+}
+
+// pairs says which nodes of a user's layout are meant by each name such as voter+broker.
+func (rep *Report) pairs() (pairs []string) {
+	for _, r := range rep.Incidents {
+		if r.Nodes != nil {
+			pairs = append(pairs, r.incident.victims.name+" is "+describePair(r.Nodes))
+		}
+	}
+	return sortedSet(pairs)
 }
 
 func listTopics(topics []string) string {
@@ -173,6 +192,7 @@ func findingTables(title string, findings []Finding) []film.Table {
 // alerts returns the tables that call for action after the runs.
 func (rep *Report) alerts() []film.Table {
 	tables := findingTables("Losses and further stops in the simulation", rep.simulated)
+	tables = append(tables, findingTables("Losses and stops behind broken links in the simulation", rep.LinkFindings)...)
 	failures := film.Table{Title: "Failed and unknown incidents", Heading: []string{"incident", "seed", "result", "reason"}}
 	for _, r := range rep.Incidents {
 		if r.Failed() {
@@ -200,14 +220,14 @@ func (rep *Report) figures() film.Table {
 	for _, r := range rep.Incidents {
 		row := r.Figures.row(r.Name)
 		for i, c := range columns {
+			if seconds, ok := r.resumed[i]; ok && r.Figures[i] == endless { // one stuck topic must not hide the times of all others
+				row[i+1] += ", others " + formatFigure(seconds)
+			}
 			if slices.Contains(r.Unmeasured, c.key) {
 				row[i+1] = "-"
 			} else if r.Figures != nil && slices.Contains(rep.Unexamined, coordinatorTopics[i]) {
 				row[i+1] = "(" + row[i+1] + ")"
 			}
-		}
-		if r.Resumed != nil && r.Figures[stuck] > 0 { // one stuck topic must not hide the times of all others
-			row[stuck+1] += ", others " + formatFigure(*r.Resumed) + " s"
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -263,9 +283,11 @@ type matrixRow struct {
 	Cells []cell
 }
 
+// cell shows the clients that are stuck apart from the time of the others.
 type cell struct {
 	Name, Text, Class string
 	Lost              float64
+	Stuck             string // empty if all clients have resumed, or none
 }
 
 func (r Result) cell() cell {
@@ -273,17 +295,35 @@ func (r Result) cell() cell {
 		return cell{Name: r.Name, Text: r.failure(), Class: "failed"}
 	}
 	const longSeconds = 10
-	worst := slices.Max(r.Figures[:transact+1])
-	if len(r.Stops) > 0 { // possibly one without a simulated client, such as the registry's
-		worst = endless
+	if len(r.resumed) == 0 {
+		return cell{Name: r.Name, Text: r.describeStuck(), Class: "stuck", Lost: r.Figures[lost]}
 	}
-	c := cell{Name: r.Name, Text: formatFigure(worst), Class: "short", Lost: r.Figures[lost]}
-	if worst == endless {
-		c.Class = "stuck"
-	} else if worst > longSeconds || c.Lost > 0 {
+	worst := slices.Max(slices.Collect(maps.Values(r.resumed)))
+	c := cell{Name: r.Name, Text: formatFigure(worst), Class: "short", Lost: r.Figures[lost], Stuck: r.describeStuck()}
+	if worst > longSeconds || c.Lost > 0 {
 		c.Class = "long"
 	}
 	return c
+}
+
+// describeStuck returns "" if nothing stays stopped.
+func (r Result) describeStuck() string {
+	var subjects []string
+	switch {
+	case len(r.Stops) == 1: // possibly one without a simulated client, such as the registry's
+		subjects = append(subjects, r.Stops[0])
+	case len(r.Stops) > 1:
+		subjects = append(subjects, fmt.Sprint(len(r.Stops), " topics"))
+	case r.Figures[stuck] > 0:
+		subjects = append(subjects, "producers")
+	}
+	if max(r.Figures[consume], r.Figures[transact]) == endless {
+		subjects = append(subjects, "applications")
+	}
+	if subjects == nil {
+		return ""
+	}
+	return endlessText + ": " + strings.Join(subjects, ", ")
 }
 
 // WriteHTML writes the report as a self-contained page.
@@ -295,6 +335,9 @@ func (rep *Report) WriteHTML(w io.Writer) error {
 			rows = &single
 		}
 		label := join(in.layout.name, in.circumstances())
+		if r.Nodes != nil {
+			label += " (" + describePair(r.Nodes) + ")"
+		}
 		i := slices.IndexFunc(*rows, func(row matrixRow) bool { return row.Label == label })
 		if i < 0 {
 			i, *rows = len(*rows), append(*rows, matrixRow{label, make([]cell, len(faults))})

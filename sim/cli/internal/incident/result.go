@@ -37,10 +37,14 @@ type Result struct {
 	Resumed *float64 `json:"resumed_s,omitempty"`
 	// Stops lists the topics of a user's layout that stay stopped: by counting if possible, and otherwise in this run.
 	Stops []string `json:"stops,omitempty"`
+	// Nodes has the ids of two victims in a user's layout, which the name gives only by their roles.
+	Nodes []int `json:"nodes,omitempty"`
 	// Regression says how the figures are worse than the accepted ones.
 	Regression string `json:"regression,omitempty"`
 
 	incident Incident
+	// resumed has, by column, the longest outage among the clients that are not stuck, if there are any.
+	resumed map[int]float64
 	// harms has what the run shows beyond the counted stops. It is nil unless a user's layout was measured.
 	harms topicsByHarm
 	// stopsUncompared says that topics stop, and that the accepted results do not say which may.
@@ -86,7 +90,7 @@ const endlessText = "stuck"
 
 // NewResult describes a run of the incident. m may be nil.
 func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measurements) Result {
-	r := Result{Name: in.Name(), Seed: seed, Verdict: verdict, Problem: problem, incident: in}
+	r := Result{Name: in.Name(), Seed: seed, Verdict: verdict, Problem: problem, Nodes: in.pairIDs(), incident: in, resumed: map[int]float64{}}
 	if in.IsCounted() {
 		r.Stops = in.countStops().stopped()
 	}
@@ -96,12 +100,18 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 	o := m.Scenario
 	f := Figures{lost: float64(m.Lost), elections: float64(o.Elections), controllers: float64(o.ControllerElections), repairs: float64(len(o.OperatorSteps))}
 	var measured [transact + 1]bool
+	addClient := func(column int, stopped float64) {
+		f[column], measured[column] = max(f[column], stopped), true
+		if stopped != endless {
+			r.resumed[column] = max(r.resumed[column], stopped)
+		}
+	}
 	for _, p := range o.Partitions {
 		column, stopped := produceAll, stoppedSeconds(p.Outages)
 		if p.Acks != -1 {
 			column = produceOne
 		}
-		f[column], measured[column] = max(f[column], stopped), true
+		addClient(column, stopped)
 		if stopped == endless {
 			f[stuck]++
 		}
@@ -111,7 +121,7 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		if a.Kind == measure.Transactions {
 			column = transact
 		}
-		f[column], measured[column] = max(f[column], stoppedSeconds(a.Outages)), true
+		addClient(column, stoppedSeconds(a.Outages))
 	}
 	for i, ok := range measured {
 		if !ok {
