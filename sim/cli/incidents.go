@@ -31,6 +31,7 @@ type incidentFlags struct {
 	seed                                uint64
 	jobs                                int
 	cpuLimit                            time.Duration
+	checks                              checkFlags
 }
 
 func incidentsCommand() *cobra.Command {
@@ -67,6 +68,7 @@ func incidentsCommand() *cobra.Command {
 	f.Uint64Var(&c.seed, "seed", 1, "random seed")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.DurationVar(&c.cpuLimit, "cpu-limit", defaultCPULimit, "CPU time after which an incident is aborted and counts as unknown")
+	c.checks.addFlags(cmd)
 	return cmd
 }
 
@@ -84,6 +86,8 @@ func (c *incidentFlags) validate(changed func(flag string) bool) error {
 		}
 	}
 	switch {
+	case (changed("checks") || changed("skip-check")) && (c.list || c.print || c.stops):
+		return errors.New("--checks and --skip-check cannot be used with --list, --print or --stops, which simulate nothing")
 	case changed("scenario") && c.scenario == "":
 		return errors.New("--scenario needs a file")
 	case (c.tighten || changed("accepted")) && c.accepted == "":
@@ -163,7 +167,7 @@ func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
 		_, err := io.WriteString(cmd.OutOrStdout(), incidents[0].Scenario())
 		return err
 	}
-	p := plan.Plan{Seed: c.seed}
+	p := plan.Plan{Seed: c.seed, Checks: c.checks.Selection}
 	if p.Scenario, err = scenariofile.Parse([]byte(incidents[0].Scenario())); err != nil {
 		return err
 	}
@@ -191,7 +195,7 @@ func (c *incidentFlags) command() string {
 	if c.scenario != "" {
 		s += " --scenario " + shellQuote(c.scenario)
 	}
-	return s
+	return s + c.checks.args()
 }
 
 // readRatchet returns nil without --accepted.
@@ -236,7 +240,7 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 		results[i].Shrink(func(in incident.Incident) incident.Result { return c.runIncident("", in, results[i].Seed) })
 	}
 	report.SetResults(results)
-	report.Baseline = c.baseline
+	report.Baseline, report.ChecksOff = c.baseline, c.checks.Selection
 	switch {
 	case c.asJSON:
 		err = json.NewEncoder(stdout).Encode(report)
@@ -318,7 +322,7 @@ func (c *incidentFlags) runInWorker(binary, scenario string, seed uint64, stderr
 	if err := errors.Join(err, file.Close()); err != nil {
 		return runReport{}, err
 	}
-	s := sweepFlags{runOptions: runOptions{scenario: file.Name()}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, binary: binary, cpuLimit: c.cpuLimit}
+	s := sweepFlags{runOptions: runOptions{scenario: file.Name(), checks: c.checks}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, binary: binary, cpuLimit: c.cpuLimit}
 	w, err := s.startWorker(0, 1, seedRange{seed, seed}, stderr)
 	if err != nil {
 		return runReport{}, err

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/sim/cli"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/plan"
 )
 
 type incidentsResult struct {
@@ -85,6 +87,33 @@ func TestUnfinishedIncidentIsUnknown(t *testing.T) {
 	}
 }
 
+// The baseline is this program, behind a script that records what the workers are told.
+func TestIncidentsPassTheSelectedChecksToTheirRuns(t *testing.T) {
+	dir := t.TempDir()
+	baseline, page := filepath.Join(dir, "baseline"), filepath.Join(dir, "page.html")
+	if err := os.WriteFile(baseline, fmt.Appendf(nil, "#!/bin/sh\necho \"$*\" >\"$0.args\"\nexec '%s' \"$@\"\n", os.Args[0]), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"incidents", "three-isr/kill/voter/lasting", "--checks", "promises", "--skip-check", "operations complete"}
+	const off = `all checks of pawl's design, and its assertions; "operations complete"`
+	requireOutput(t, 0, "Checks that were off: "+off, append(args, "--baseline", baseline)...)
+	requireMatches(t, readText(t, baseline+".args"), "--checks promises --skip-check operations complete")
+
+	r := decodeOutput[struct {
+		Command   string
+		ChecksOff plan.Checks `json:"checks_off"`
+	}](t, args...)
+	if !r.ChecksOff.PromisesOnly || len(r.ChecksOff.Skip) != 1 {
+		t.Errorf("JSON has %+v", r.ChecksOff)
+	}
+	requireMatches(t, r.Command, `--checks promises --skip-check .operations complete.$`)
+
+	requireOutput(t, 0, "report of seed 1 (ok)", append(args, "--report", page)...)
+	if !strings.Contains(string(cli.ReadTimeline(t, page)), "design, and its assertions; ") {
+		t.Error("the report does not say which checks were off")
+	}
+}
+
 func TestIncidentsAreComparedWithTheAcceptedResults(t *testing.T) {
 	const name = "three-isr/cut/voter+voter/8s"
 	file := writeScenario(t, "")
@@ -111,6 +140,8 @@ func TestIncidentMistakesAreUsageErrors(t *testing.T) {
 		"the name of one incident":     {"kill", "--print"},
 		"cannot be used with --list":   {"--list", "--json"},
 		"with --accepted":              {"--tighten"},
+		"want all or promises":         {"--checks", "some"},
+		"which simulate nothing":       {"--list", "--checks", "promises"},
 		"must be positive":             {"--jobs", "0"},
 	} {
 		requireOutput(t, 2, want, append([]string{"incidents"}, args...)...)

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 	pages "github.com/pawlbroker/pawl/sim/report"
 )
@@ -40,6 +41,8 @@ type Report struct {
 	// Unexamined lists the internal topics that a user's layout lacks.
 	Unexamined []string `json:"unexamined,omitempty"`
 	Incidents  []Result `json:"incidents"`
+	// ChecksOff has the checks that the runs did not apply.
+	ChecksOff checks.Selection `json:"checks_off,omitzero"`
 
 	layout             *Layout
 	countedVictims     int
@@ -130,6 +133,9 @@ func (rep *Report) summary() []string {
 	unknown, failed := rep.count(func(r Result) bool { return r.Verdict == Unknown }), rep.count(Result.Failed)
 	unchecked := rep.count(func(r Result) bool { return !r.Failed() && r.Outcome == nil })
 	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed-unchecked, failed-unknown, unknown)}
+	if !rep.ChecksOff.IsZero() {
+		lines = append(lines, fmt.Sprintf("Checks that were off: %s.", rep.ChecksOff))
+	}
 	if unchecked > 0 {
 		lines = append(lines, fmt.Sprintf("A further %d ended early, and were not checked.", unchecked))
 	}

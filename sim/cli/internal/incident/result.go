@@ -95,6 +95,9 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		r.Stops = in.countStops().stopped()
 	}
 	if m == nil {
+		if verdict == sim.OK && !in.generated { // as when a check is off; the figures are the point of such an incident
+			r.Verdict, r.Problem = Unknown, "the run ended early, and has no figures"
+		}
 		return r
 	}
 	o := m.Scenario
