@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/replicaerr"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -24,11 +25,11 @@ import (
 
 var (
 	// ErrNotLeader means that another broker leads the partition, or none does.
-	ErrNotLeader = errors.New("not leader or follower")
+	ErrNotLeader = replicaerr.ErrNotLeader
 	// ErrFencedEpoch means that the request's leader epoch is older than the replica's.
-	ErrFencedEpoch = errors.New("fenced leader epoch")
+	ErrFencedEpoch = replicaerr.ErrFencedEpoch
 	// ErrUnknownEpoch means that the request's leader epoch is newer than the replica's.
-	ErrUnknownEpoch = errors.New("unknown leader epoch")
+	ErrUnknownEpoch = replicaerr.ErrUnknownEpoch
 	// ErrUnderMinISR means that the ISR shrank below the minimum after a batch was
 	// appended. The batch may still be committed later.
 	ErrUnderMinISR = errors.New("in-sync replicas fell below the minimum after the append")

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/broker/internal/replicaerr"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/producer"
-	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -99,7 +99,7 @@ var errorCodes = [...]struct {
 	{metadata.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
 	{ErrInvalidFetchSize, kerr.InvalidFetchSize},
 	{metadata.ErrLeaderNotAvailable, kerr.LeaderNotAvailable},
-	{replica.ErrNotLeader, kerr.NotLeaderForPartition},
+	{replicaerr.ErrNotLeader, kerr.NotLeaderForPartition},
 	{metadata.ErrNotQuorumLeader, kerr.NotLeaderForPartition},
 	{storage.ErrGone, kerr.NotLeaderForPartition}, // the client refreshes its metadata and retries
 	{ErrTimedOut, kerr.RequestTimedOut},
@@ -170,9 +170,9 @@ var errorCodes = [...]struct {
 	{ErrFetchSessionNotFound, kerr.FetchSessionIDNotFound},
 	{ErrInvalidSessionEpoch, kerr.InvalidFetchSessionEpoch},
 	{metadata.ErrTopicDeletionDisabled, kerr.TopicDeletionDisabled},
-	{replica.ErrFencedEpoch, kerr.FencedLeaderEpoch},
+	{replicaerr.ErrFencedEpoch, kerr.FencedLeaderEpoch},
 	{metadata.ErrFencedLeaderEpoch, kerr.FencedLeaderEpoch},
-	{replica.ErrUnknownEpoch, kerr.UnknownLeaderEpoch},
+	{replicaerr.ErrUnknownEpoch, kerr.UnknownLeaderEpoch},
 	{ErrUnsupportedCompression, kerr.UnsupportedCompressionType},
 	{codec.ErrUnknownCodec, kerr.UnsupportedCompressionType},
 	{metadata.ErrStaleBrokerEpoch, kerr.StaleBrokerEpoch},

@@ -94,6 +94,9 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 	}{
 		{"a state machine that imports its host", pkg("broker/replica", "broker/host"), "broker/replica imports broker/host: not allowed"},
 		{"a state machine that imports its neighbour", pkg("broker/replica", "broker/partition"), "broker/replica imports broker/partition: not allowed"},
+		{"a codec that imports the replica", pkg("broker/wire", "broker/replica"), "broker/wire imports broker/replica: not allowed"},
+		{"a replica below the codec", pkg("broker/producer", "broker/replica"), "broker/producer imports broker/replica: not allowed"},
+		{"a replica that knows requests", pkg("broker/replica", "broker/wire"), "broker/replica imports broker/wire: forbidden"},
 		{"quorum that knows Kafka", pkg("broker/quorum", "broker/metadata"), "broker/quorum imports broker/metadata: not allowed"},
 		{"storage that knows brokers", pkg("storage", "broker/metadata"), "storage imports broker/metadata: forbidden"},
 		{"a storage test that knows brokers", test, "a test of storage imports broker/metadata: forbidden"},

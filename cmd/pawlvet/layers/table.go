@@ -21,11 +21,13 @@ var layers = []layer{
 	// The simulator's time, disks and network, which know nothing of what runs on them.
 	{"devices", `sim/digest sim/kernel sim/simdisk sim/simnet internal/objstore/simstore`},
 	{"metadata", `broker/metadata/... internal/link/linkwire internal/storeclaim`},
-	// The state of one partition, which knows no requests.
-	{"replica", `broker/producer/... broker/replica/...`},
+	// The producers of one partition, and the errors of its replica, which know no requests.
+	{"partition state", `broker/producer/... broker/internal/replicaerr`},
 	// Requests, and the rules that the core shares with the commands.
 	{"protocol", `broker/wire/... broker/internal/protocol/... internal/authorizer internal/clientlist internal/straylogs
 		internal/impact`},
+	// The replication protocol. It is above the requests so that a change of it rebuilds few packages.
+	{"replica", `broker/replica/...`},
 	// The controller, the coordinators and the other parts of a node.
 	{"state machines", `broker/...`},
 	// The partition table, the components that connect features to it, and the dispatcher.
@@ -81,6 +83,8 @@ var forbiddenImports = []rule{
 	{"broker", "sim", false, "production code must not depend on the simulator"},
 	{"storage", "sim", false, "production code must not depend on the simulator"},
 	{"internal", "sim", false, "production code must not depend on the simulator"},
+	{"broker/replica", "broker/wire", false, "a replica knows no requests; pass it plain values"},
+	{"broker/replica", "broker/internal/protocol", false, "a replica knows no requests; pass it plain values"},
 	{"broker/partition", "broker/controller", false, "they communicate through the node"},
 	{"broker/partition", "broker/group", false, "they communicate through the node"},
 	{"broker", "workloads", false, "a lower layer must not import a higher one"},
