@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -18,7 +19,7 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 	savesWatermarks := image.FeatureLevel() >= metadata.LevelWatermark
 	unsynced := savesWatermarks && awaitsAbsentELR(image, p) && rs.couldCommit(image, p)
 	if unsynced {
-		candidates = rs.reported(image, p, p.LastKnownELR)
+		candidates = rs.formerMembers(image, p)
 	}
 	trustsCandidates := wait == 0 && !unsynced // the operator's choice
 	ineligible := p.Replicas                   // an absent ELR member that is starting gets the same time to report
@@ -55,6 +56,14 @@ func awaitsAbsentELR(image metadata.Image, p *metadata.Partition) bool {
 		return ok && b.Active()
 	}
 	return !p.Quorum.Active() && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, isUp)
+}
+
+// formerMembers returns the reports of the last known ELR, without the logs that may precede a recovery of the quorum. That puts
+// its survivor on the list even if the survivor was out of sync.
+func (rs *Reports) formerMembers(image metadata.Image, p *metadata.Partition) []Candidate {
+	return slices.DeleteFunc(rs.reported(image, p, p.LastKnownELR), func(c Candidate) bool {
+		return epochgap.Between(max(c.LastEpoch, 0), p.LeaderEpoch) // an empty log has no epoch
+	})
 }
 
 // couldCommit reports whether enough replicas have reported for a new leader to commit. Otherwise an election gains

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/statetest"
 	"github.com/pawlbroker/pawl/storage"
@@ -127,6 +128,23 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 		}
 		if got != tc.want {
 			t.Errorf("%s: elected %d, want %d", name, got, tc.want)
+		}
+	}
+}
+
+// A recovery of the quorum makes its survivor the last known ELR, even if that replica was out of sync or is empty.
+func TestSurvivorOfAQuorumIsNoFormerMember(t *testing.T) {
+	const wait, recovered = time.Minute, 5 * epochgap.Size
+	for lastEpoch, wantElection := range map[record.LeaderEpoch]bool{record.NoEpoch: false, 3: false, recovered: true} {
+		p := &metadata.Partition{
+			Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2, 3}, ELR: []metadata.NodeID{3}, LastKnownELR: []metadata.NodeID{1},
+			Leader: metadata.NoNode, LeaderEpoch: recovered + 1,
+		}
+		var reports Reports
+		reports.Put(1, 1, []Log{{ID: storage.LogID{Topic: p.Topic}, LeaderEpoch: p.LeaderEpoch, LastEpoch: lastEpoch, LeaderlessFor: 2 * wait}})
+		elections := reports.ReadyElections(imageWithTwoBrokers(t, metadata.LevelWatermark, p), 1, wait)
+		if elected := len(elections) > 0; elected != wantElection {
+			t.Errorf("last epoch %d: elected %t, want %t", lastEpoch, elected, wantElection)
 		}
 	}
 }
