@@ -92,8 +92,8 @@ type CheckpointOptions struct {
 func (cs *checkpointStarter) SetCheckpointOptions(o CheckpointOptions) { cs.options = o }
 
 // BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given partition
-// snapshots replace the older ones of their logs. The checkpoint supersedes any that has begun and not
-// finished.
+// snapshots replace the older ones of their logs, except in a log that recovery has returned with Damage and
+// without After. The checkpoint supersedes any that has begun and not finished.
 //
 // No checkpoint begins on ErrNoSpace. None begins either, and the result is nil, while there is a log that
 // recovery could not read; see hasUnreadableLog.
@@ -120,7 +120,7 @@ func (cs *checkpointStarter) BeginCheckpoint(snapshots []Snapshot) error {
 		return cs.failUnlessFull(err)
 	}
 	for _, snap := range snapshots {
-		if l := cs.logs[snap.Log]; l != nil {
+		if l := cs.logs[snap.Log]; l != nil && l.state.knowsProducers() {
 			l.snapshot, l.snapshotEnd = snap.lazy(cs.writer.lastBegun+1), l.state.end
 			cs.writer.markChanged(snap.Log)
 		}

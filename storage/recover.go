@@ -216,8 +216,7 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 		if parts := l.snapshot.parts(); slices.ContainsFunc(parts, Part.IsShared) {
 			rec.SnapshotParts = parts
 		}
-		// An incomplete log will be repaired in place, so it needs its producer state just as an intact one does.
-		if l.state.damage == nil || l.state.incomplete {
+		if l.state.knowsProducers() {
 			var err error
 			if rec.After, err = l.batchesAfterSnapshot(); err != nil {
 				return nil, err
@@ -234,6 +233,10 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 	}
 	return out, nil
 }
+
+// knowsProducers reports whether recovery gives the partition the batches after its snapshot. Otherwise a newer snapshot would
+// lack those, and hide them from a salvage. An incomplete log will be repaired in place, so it needs them as an intact one does.
+func (s *logState) knowsProducers() bool { return s.damage == nil || s.incomplete }
 
 // batchesAfterSnapshot returns the batches appended since the log's partition snapshot, from which the partition
 // rebuilds its producer state. Corruption or a failed read takes the log offline, and is not returned.
