@@ -43,7 +43,8 @@ func (n *Node) logSalvage(rec *storage.Recovered, dir string) {
 	if d := rec.SalvageCause; d != nil {
 		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt or missing; check the disks and their mounts",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
-			slog.String("replaced_files", path.Join(dir, rec.SalvageDir)))
+			slog.String("replaced_files", path.Join(dir, rec.SalvageDir)),
+			slog.String("effect", "producers may be forgotten if all their records were deleted, so their retries may be appended again"))
 	}
 	switch {
 	case rec.SalvageDir == journaldir.AwaitedDir:

@@ -176,6 +176,12 @@ func TestSalvageKeepsTheSharedPartsThatRemain(t *testing.T) {
 			if _, _, err := storage.Open(disk, storage.DefaultConfig()); !errors.As(err, &d) || d.File != c.file {
 				t.Fatalf("open: %v", err)
 			}
+			// The plan warns of forgotten producers in a log with deleted records and an unknown start.
+			plan, err := storage.PlanSalvage(disk, storage.DefaultConfig(), nil)
+			must(t, err)
+			if l := plan.Logs[0]; !l.StartUnknown || l.Start == 0 {
+				t.Errorf("the plan has the start %d, unknown: %t", l.Start, l.StartUnknown)
+			}
 			wantStartSnapshot(t, disk, c.want)
 		})
 	}

@@ -322,6 +322,9 @@ func (l *partitionLoss) describe(w io.Writer) {
 	if l.StartUnknown {
 		facts = append(facts, "the start is unknown: deleted records may be back")
 	}
+	if l.StartUnknown && l.Start > 0 { // only the checkpoint and the journal know the producers of deleted records
+		facts = append(facts, "producers may be forgotten if all their records were deleted, so their retries may be appended again")
+	}
 	for _, t := range l.Transactions {
 		facts = append(facts, fmt.Sprintf("the transaction of producer %d at offsets %d-%d may have lost its marker", t.Producer, t.First, t.Last))
 	}
