@@ -8,6 +8,7 @@
 //     operators, or part of pawl's design.
 //   - A mutant is a small change that puts a bug into the broker, to test the checkers. It is killed if a run
 //     detects the bug. The zoo (sim/zoo) holds mutants that are kept as patches; pawlsim mutate generates others.
+//   - A known issue is an open fault. Its file is a scenario or a plan, with the verdict that its run must have.
 //   - The baseline configuration is a fixed one that replaces the drawn one in measurements (pawlsim compare).
 package cli
 
@@ -53,7 +54,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.AddCommand(
 		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
-		compareCommand(), checksCommand(), exploreCommand(), aimCommand(), incidentsCommand(),
+		compareCommand(), checksCommand(), exploreCommand(), aimCommand(), incidentsCommand(), knownIssuesCommand(),
 	)
 
 	nameProgram(root)

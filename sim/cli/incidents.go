@@ -32,6 +32,7 @@ type incidentFlags struct {
 	jobs                                int
 	cpuLimit                            time.Duration
 	checks                              checkFlags
+	gate                                gateFlags
 }
 
 func incidentsCommand() *cobra.Command {
@@ -69,12 +70,13 @@ func incidentsCommand() *cobra.Command {
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.DurationVar(&c.cpuLimit, "cpu-limit", defaultCPULimit, "CPU time after which an incident is aborted and counts as unknown")
 	c.checks.addFlags(cmd)
+	c.gate.addFlags(cmd)
 	return cmd
 }
 
 func (c *incidentFlags) validate(changed func(flag string) bool) error {
 	for _, mode := range []string{"list", "print", "report"} {
-		for _, other := range strings.Fields("list print report out json accepted baseline jobs cpu-limit") {
+		for _, other := range strings.Fields("list print report out json accepted baseline jobs cpu-limit known-issues save min-checked") {
 			if mode != other && changed(mode) && changed(other) {
 				return fmt.Errorf("--%s cannot be used with --%s", other, mode)
 			}
@@ -108,6 +110,9 @@ func (c *incidentFlags) selectIncidents(changed func(flag string) bool, names []
 	}
 	if changed("sequences") || len(names) > 0 && strings.HasPrefix(names[0], incident.SequencePrefix) {
 		return c.selectSequences(changed, names)
+	}
+	if slices.ContainsFunc(gateFlagNames, changed) {
+		return nil, errors.New("--known-issues, --save and --min-checked apply only to sequences")
 	}
 	if len(names) > 0 && strings.HasPrefix(names[0], incident.PowerCuts) {
 		if slices.ContainsFunc([]string{"scenario", "pairs", "accepted", "out"}, changed) {
@@ -213,16 +218,27 @@ func (c *incidentFlags) readRatchet() (*incident.Ratchet, error) {
 	return incident.ParseRatchet(string(text))
 }
 
+func (c *incidentFlags) checkBaseline() error {
+	if c.baseline == "" {
+		return nil
+	}
+	simplest, _ := incident.Select(incident.Builtin(), false, nil) // only a pattern can be wrong
+	if r := c.runIncident(c.baseline, simplest[0], c.seed); r.Figures == nil {
+		return fmt.Errorf("%w: --baseline %s cannot run incidents: %s", errUsage, c.baseline, r.Problem)
+	}
+	return nil
+}
+
 func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io.Writer) error {
 	ratchet, err := c.readRatchet()
 	if err != nil {
 		return fmt.Errorf("%w: --accepted %s: %w", errUsage, c.accepted, err)
 	}
-	if c.baseline != "" {
-		simplest, _ := incident.Select(incident.Builtin(), false, nil) // only a pattern can be wrong
-		if r := c.runIncident(c.baseline, simplest[0], c.seed); r.Figures == nil {
-			return fmt.Errorf("%w: --baseline %s cannot run incidents: %s", errUsage, c.baseline, r.Problem)
-		}
+	if err := c.gate.prepare(); err != nil {
+		return err
+	}
+	if err := c.checkBaseline(); err != nil {
+		return err
 	}
 	var page *os.File
 	if c.out != "" {
@@ -236,11 +252,15 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 		fmt.Fprint(stdout, report.StopsText()) // the runs may take minutes
 	}
 	results := c.runAll(incidents, ratchet, stderr)
+	for i := range results {
+		results[i].CompareWithIssues(c.gate.issues, c.baseline != "")
+	}
 	if i := slices.IndexFunc(results, incident.Result.CanShrink); i >= 0 {
 		results[i].Shrink(func(in incident.Incident) incident.Result { return c.runIncident("", in, results[i].Seed) })
 	}
-	report.SetResults(results)
 	report.Baseline, report.ChecksOff = c.baseline, c.checks.Selection
+	report.SetResults(results)
+	report.CheckTotals(c.gate.minCheckedPercent)
 	switch {
 	case c.asJSON:
 		err = json.NewEncoder(stdout).Encode(report)
@@ -255,7 +275,8 @@ func (c *incidentFlags) measure(incidents []incident.Incident, stdout, stderr io
 	if c.tighten {
 		err = errors.Join(err, os.WriteFile(c.accepted, []byte(ratchet.String()), 0o666))
 	}
-	if err == nil && slices.ContainsFunc(results, incident.Result.Failed) {
+	err = errors.Join(err, c.gate.saveSequences(results, stderr))
+	if err == nil && report.Failed() {
 		return errRunFailed
 	}
 	return err

@@ -110,7 +110,7 @@ func TestSummaryFitsAScreenAndEndsWithTheVerdict(t *testing.T) {
 	var summary, details strings.Builder
 	s.print(&summary)
 	text := summary.String()
-	if strings.Count(text, "\n") > 24 || !strings.Contains(text, "1 runs (50.0%) not fully checked") ||
+	if strings.Count(text, "\n") > 24 || !strings.Contains(text, "0 fully checked (0%), 0 excused, 1 waived, 0 ended early, 0 known issues, 1 failed") ||
 		!strings.HasSuffix(text, "\nFAIL: 2 seeds, 1 failed; the first is seed 7\n") {
 		t.Errorf("summary:\n%s", text)
 	}

@@ -50,6 +50,7 @@ type runReport struct {
 	WithoutEffect []string          `json:"faults_without_effect,omitempty"` // named and enabled, and never took effect
 	Measurements  *sim.Measurements `json:"measurements,omitempty"`          // of a run with --baseline or --scenario
 	Scenario      string            `json:"scenario,omitempty"`              // the file
+	KnownIssue    string            `json:"known_issue,omitempty"`           // the file that expects this failure
 
 	story string // see failureStory
 }
@@ -100,6 +101,9 @@ func newRunReport(p plan.Plan, r *sim.Result, o *runOptions, wall time.Duration)
 	}
 	return out
 }
+
+// failed reports whether the run has a failure that no known issue expects.
+func (r *runReport) failed() bool { return r.Verdict != sim.OK && r.KnownIssue == "" }
 
 // print prints the result of a run in a few lines, with the command that reproduces it.
 func (r *runReport) print(w io.Writer) {

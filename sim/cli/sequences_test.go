@@ -25,18 +25,11 @@ func TestSequenceMistakesAreUsageErrors(t *testing.T) {
 	requireOutput(t, 2, "cannot run incidents", "incidents", "sequence/1", "--baseline", t.TempDir())
 }
 
-func TestKnownLimitsGiveTheirReasons(t *testing.T) {
+func TestRunNamesAKnownLimit(t *testing.T) {
 	longtest.Skip(t)
-	for name, reason := range map[string]string{
-		"acks-1": "acknowledged with acks=1", "no-evidence": "no other partition shows", "restarted-followers": "elects the same leader",
-		"unheard-brokers":      "takes it for dead",
-		"unloaded-coordinator": "cannot load", "unclean-leader": "no other is eligible",
-	} {
-		out := requireOutput(t, 0, reason, "run", "--scenario", "../../docs/simulation/scenarios/limits/"+name+".yaml")
-		stopsProducers := name != "unloaded-coordinator"
-		if stopsProducers && !strings.HasPrefix(out, "seed 1: ok, but 1 of") {
-			t.Errorf("the verdict of %s omits the stopped partition: %s", name, out)
-		}
+	out := requireOutput(t, 0, "takes it for dead", "run", "--scenario", knownIssues+"/unheard-brokers.yaml")
+	if !strings.HasPrefix(out, "seed 1: ok, but 1 of") {
+		t.Errorf("the verdict omits the stopped partition: %s", out)
 	}
 }
 

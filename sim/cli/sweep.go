@@ -48,6 +48,7 @@ type sweepFlags struct {
 	details         bool
 	requireCoverage bool // --require-marks
 	cpuLimit        time.Duration
+	gate            gateFlags
 	binary          string // of the workers; empty for this program
 }
 
@@ -71,6 +72,7 @@ func sweepCommand() *cobra.Command {
 	}
 	s.addFlags(cmd)
 	s.checks.addFlags(cmd)
+	s.gate.addFlags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&s.keepGoing, "keep-going", false, "continue after a failing seed")
@@ -274,6 +276,9 @@ func (s *sweepFlags) run(stdout, stderr io.Writer) error {
 	if s.cpuLimit <= 0 {
 		return fmt.Errorf("%w: --cpu-limit %v: want a positive duration", errUsage, s.cpuLimit)
 	}
+	if err := s.gate.prepare(); err != nil {
+		return err
+	}
 
 	numWorkers := int(min(uint64(max(s.jobs, 1)), r.to-r.from+1))
 	workers := make([]worker, numWorkers)
@@ -302,6 +307,12 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 		if err != nil {
 			return err
 		}
+		if rep.Verdict != sim.OK {
+			progress.clear()
+		}
+		if err := s.gate.judgeSeed(&rep, s.plan, stderr); err != nil {
+			return err
+		}
 		sum.add(&rep)
 		cfg, err := swarm.Parse(rep.Config)
 		if err != nil {
@@ -314,11 +325,14 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 			if err := enc.Encode(rep); err != nil {
 				return err
 			}
-		} else if rep.Verdict != sim.OK {
+		} else if rep.KnownIssue != "" {
+			progress.clear()
+			fmt.Fprintf(stdout, "seed %d: the known issue %s\n", seed, rep.KnownIssue)
+		} else if rep.failed() {
 			progress.clear()
 			rep.print(stdout)
 		}
-		if rep.Verdict != sim.OK && !s.keepGoing {
+		if rep.failed() && !s.keepGoing {
 			break
 		}
 	}
@@ -332,6 +346,9 @@ func (s *sweepFlags) collect(workers []worker, r seedRange, stdout, stderr io.Wr
 	}
 	if s.requireCoverage {
 		sum.Missing = sum.coverageGaps(enabled)
+	}
+	if err := sum.Runs.Require(s.gate.minCheckedPercent); err != nil {
+		sum.Missing = append(sum.Missing, err.Error())
 	}
 	if s.asJSON {
 		lastLine := struct {

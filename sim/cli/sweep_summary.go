@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/tally"
+	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -27,7 +29,8 @@ type sweepSummary struct {
 	Waived        int              `json:"liveness_waived"`         // runs
 	WaivedPercent int              `json:"liveness_waived_percent"` // of Seeds, rounded up
 	faultGaps
-	Missing []string `json:"missing,omitempty"` // what --require-marks has not seen
+	Missing []string     `json:"missing,omitempty"` // what --require-marks and --min-checked have not seen
+	Runs    tally.Counts `json:"runs"`
 
 	ChecksOff         plan.Checks        `json:"checks_off,omitzero"`
 	Sizes             map[swarm.Size]int `json:"sizes"`              // runs by size
@@ -50,7 +53,8 @@ func newSweepSummary() sweepSummary {
 
 func (s *sweepSummary) add(r *runReport) {
 	s.Seeds++
-	if r.Verdict != sim.OK {
+	s.Runs.Add(r.class())
+	if r.failed() {
 		s.Failed++
 		s.FailedSeeds = append(s.FailedSeeds, r.Seed)
 	}
@@ -84,6 +88,25 @@ func (s *sweepSummary) add(r *runReport) {
 	for name, n := range r.Reached { //pawl:unordered sums
 		s.Reached[name] += n
 	}
+}
+
+func (r *runReport) class() tally.Class {
+	isUsed := func(c sim.ExemptionCount) bool { return c.Used > 0 }
+	switch {
+	case r.Violation != nil && r.Violation.Check == endlessCheck:
+		return tally.Unknown
+	case r.KnownIssue != "":
+		return tally.KnownIssue
+	case r.failed():
+		return tally.Failed
+	case slices.Contains(r.Unchecked, checks.EndedEarly):
+		return tally.EndedEarly
+	case r.Waived || len(r.Unchecked) > 0 || !r.ChecksOff.IsZero():
+		return tally.Waived
+	case slices.ContainsFunc(slices.Collect(maps.Values(r.Exemptions)), isUsed):
+		return tally.Excused
+	}
+	return tally.Checked
 }
 
 // A short sweep may miss a fault or a coverage point by chance. So --require-marks demands that every enabled
@@ -147,8 +170,7 @@ func (s *sweepSummary) print(w io.Writer) {
 		len(s.Reached), len(s.ExemptionsUsed), len(sim.ExemptionNames()))
 	fmt.Fprintf(w, "pairs       %d of %d legal pairs of settings, workloads and faults; --details lists the rest\n",
 		s.PairsCovered, s.PairsLegal)
-	fmt.Fprintf(w, "checks      %d runs (%.1f%%) not fully checked; liveness waived in %d of %d runs\n",
-		s.PartlyChecked, 100*float64(s.PartlyChecked)/float64(max(s.Seeds, 1)), s.Waived, s.Seeds)
+	fmt.Fprintf(w, "checks      %v; liveness waived in %d of %d runs\n", s.Runs, s.Waived, s.Seeds)
 	for _, line := range s.faultGaps.describe(s.Seeds) {
 		fmt.Fprintln(w, line)
 	}

@@ -9,6 +9,21 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
+// Limits has the name of each known limit. docs/simulation/scenarios/limits has a scenario with each verdict.
+func Limits() map[StallReason]string {
+	return map[StallReason]string{
+		keepsRecords:  "acks-1",
+		noEvidence:    "no-evidence",
+		reelected:     "restarted-followers",
+		uncleanLeader: "unclean-leader",
+		unheardBroker: "unheard-brokers",
+		unloaded:      "unloaded-coordinator",
+	}
+}
+
+// Limit returns the name of the known limit that explains the stall, or "".
+func (s Stall) Limit() string { return Limits()[s.Reason] }
+
 // knownLimit recognizes the cases of docs/known-issues.md in which enough healthy nodes do not resume.
 func (r *run) knownLimit(p *metadata.Partition) StallReason {
 	isCutOff := func(node metadata.NodeID) bool {

@@ -1,4 +1,5 @@
 # Node 3 has acknowledged 40 s of clicks that only it has, so it keeps its partition of orders too.
+# verdict: limit acks-1
 zones: {a: [1], b: [2], c: [3]}
 voters: [1, 2, 3]
 topics:

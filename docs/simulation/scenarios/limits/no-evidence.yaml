@@ -1,4 +1,5 @@
 # Self-fencing ends on broker 4, which cannot learn that the link between 5 and 6 is repaired.
+# verdict: limit no-evidence
 zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
 voters: [1, 2, 3]
 controller-only: [1, 2, 3]

@@ -1,4 +1,5 @@
 # Broker 4 has the longest log after the crash, and stays the only replica that is trusted.
+# verdict: limit restarted-followers
 zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
 voters: [1, 2, 3]
 controller-only: [1, 2, 3]

@@ -1,4 +1,5 @@
 # Nodes 4 and 5 pause, so an unclean election chooses node 6, which they cannot reach.
+# verdict: limit unclean-leader
 zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
 voters: [1, 2, 3]
 controller-only: [1, 2, 3]

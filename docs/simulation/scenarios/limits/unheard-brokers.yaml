@@ -1,4 +1,5 @@
 # Node 2 becomes the controller while it is cut from two brokers.
+# verdict: limit unheard-brokers
 zones: {a: [1, 4], b: [2, 5], c: [3, 6]}
 voters: [1, 2, 3]
 controller-only: [1, 2, 3]

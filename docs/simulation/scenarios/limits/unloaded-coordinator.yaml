@@ -1,4 +1,5 @@
 # Node 3 regains a partition of the transaction log that ends in uncommitted records.
+# verdict: limit unloaded-coordinator
 zones:
   a: [1, 4]
   b: [2, 5]

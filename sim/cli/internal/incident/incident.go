@@ -24,7 +24,10 @@ type Incident struct {
 	// generated marks a sequence or a power cut, whose layout has its name and events. It makes none of the choices.
 	generated bool
 	cut       *powerCut
+	text      string // the whole scenario, if it comes from a file
 }
+
+func (in Incident) isSequence() bool { return in.generated && in.cut == nil }
 
 type variant string
 
@@ -133,6 +136,9 @@ func (in Incident) patience() time.Duration {
 
 // Scenario returns the incident as a scenario file.
 func (in Incident) Scenario() string {
+	if in.text != "" {
+		return in.text
+	}
 	if in.layout.isUsers() {
 		in = in.sample()
 	}

@@ -184,11 +184,14 @@ func (r *Ratchet) Tighten(seed uint64, run func(seed uint64) Result) Result {
 }
 
 // Pair is Check against the worst figures of another build, with the columns' tolerances. It compares only what clients
-// see, and nothing if that build cannot run the incident.
+// see, and nothing if that build cannot run the incident. A sequence has its own rule, in pairSequence.
 func Pair(seed uint64, run, runBaseline func(seed uint64) Result) Result {
 	first := run(seed)
 	if first.Failed() || first.Figures == nil {
 		return first
+	}
+	if first.incident.isSequence() {
+		return pairSequence(first, run, runBaseline)
 	}
 	a := accepted{figures: Figures{elections: endless, controllers: endless}}
 	for n := range uint64(sampledSeeds) {

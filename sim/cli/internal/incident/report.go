@@ -13,6 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli/internal/tally"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
@@ -43,6 +44,9 @@ type Report struct {
 	Incidents  []Result `json:"incidents"`
 	// ChecksOff has the checks that the runs did not apply.
 	ChecksOff checks.Selection `json:"checks_off,omitzero"`
+	Runs      tally.Counts     `json:"runs,omitzero"`
+	// Problems has the failures that only the incidents together show.
+	Problems []string `json:"problems,omitempty"`
 
 	layout             *Layout
 	countedVictims     int
@@ -72,10 +76,11 @@ func NewReport(command string, incidents []Incident) *Report {
 	return rep
 }
 
-// SetResults adds the results of the incidents' runs.
+// SetResults adds the results of the incidents' runs. It needs ChecksOff.
 func (rep *Report) SetResults(results []Result) {
 	set, links := findingSet{}, findingSet{}
 	for _, r := range results {
+		rep.Runs.Add(r.class(!rep.ChecksOff.IsZero()))
 		if r.incident.examinesTopics() {
 			set.add(r.incident, r.harms)
 		} else if r.incident.examinesLinks() {
@@ -85,6 +90,20 @@ func (rep *Report) SetResults(results []Result) {
 	rep.LinkFindings = links.merge()
 	rep.Incidents, rep.Reduction, rep.simulated = results, rep.layout.Reduction, set.merge()
 	rep.Findings = slices.SortedStableFunc(slices.Values(slices.Concat(rep.counted, rep.simulated)), compareFindings)
+}
+
+// CheckTotals sets Problems. It follows SetResults.
+func (rep *Report) CheckTotals(minCheckedPercent int) {
+	for _, err := range []error{rep.Runs.Require(minCheckedPercent), sumPairs(rep.Incidents).check()} {
+		if err != nil {
+			rep.Problems = append(rep.Problems, err.Error())
+		}
+	}
+}
+
+// Failed reports whether an incident or a total has failed.
+func (rep *Report) Failed() bool {
+	return len(rep.Problems) > 0 || slices.ContainsFunc(rep.Incidents, Result.Failed)
 }
 
 // scope returns the sentences that say what was counted, and what was not.
@@ -130,14 +149,15 @@ func (rep *Report) count(matches func(Result) bool) (n int) {
 
 // summary returns the sentences that follow the alerts.
 func (rep *Report) summary() []string {
-	unknown, failed := rep.count(func(r Result) bool { return r.Verdict == Unknown }), rep.count(Result.Failed)
-	unchecked := rep.count(func(r Result) bool { return !r.Failed() && r.Outcome == nil })
-	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", len(rep.Incidents)-failed-unchecked, failed-unknown, unknown)}
+	runs, failed := rep.Runs, rep.count(Result.Failed)
+	lines := []string{fmt.Sprintf("Incidents: %d within pawl's guarantees, %d failed, %d unknown.", runs.Checked+runs.Excused+runs.Waived, runs.Failed, runs.Unknown)}
+	if rep.Incidents[0].incident.generated {
+		lines = append(lines, fmt.Sprintf("Runs: %v.", runs))
+	} else if runs.EndedEarly > 0 {
+		lines = append(lines, fmt.Sprintf("A further %d ended early, and were not checked.", runs.EndedEarly))
+	}
 	if !rep.ChecksOff.IsZero() {
 		lines = append(lines, fmt.Sprintf("Checks that were off: %s.", rep.ChecksOff))
-	}
-	if unchecked > 0 {
-		lines = append(lines, fmt.Sprintf("A further %d ended early, and were not checked.", unchecked))
 	}
 	if n := rep.count(func(r Result) bool { return r.incident.examinesTopics() }); n > 0 && failed == 0 && len(rep.Findings) == 0 {
 		lines = append(lines, fmt.Sprintf("No topic in the file stayed stopped or lost records in the %d of them in which one node or one zone fails.", n))
@@ -156,6 +176,9 @@ func (rep *Report) summary() []string {
 	}
 	if rep.Reduction != "" {
 		lines = append(lines, rep.Reduction)
+	}
+	for _, problem := range rep.Problems {
+		lines = append(lines, "FAIL: "+problem+".")
 	}
 	return lines
 }
@@ -260,6 +283,9 @@ func (rep *Report) generatedText() string {
 		for _, s := range cmp.Or(r.Outcome, &measure.Outcome{}).Stalls {
 			add("a client stayed stopped: " + s.Explain())
 		}
+		if r.KnownIssue != "" {
+			add("a known issue: " + r.KnownIssue)
+		}
 		shrunk += r.Shrunk
 	}
 	notes := film.Table{Title: "Exceptions", Heading: []string{"runs", "example", "exception"}}
@@ -269,6 +295,9 @@ func (rep *Report) generatedText() string {
 	tables := rep.alerts()
 	if len(notes.Rows) > 0 {
 		tables = append(tables, notes)
+	}
+	if t := sumPairs(rep.Incidents); t.sequences > 0 {
+		tables = append(tables, t.table())
 	}
 	parts := []string{pages.FormatTables(tables)}
 	if rep.Incidents[0].incident.cut != nil {

@@ -41,10 +41,14 @@ type Result struct {
 	Nodes []int `json:"nodes,omitempty"`
 	// Regression says how the figures are worse than the accepted ones.
 	Regression string `json:"regression,omitempty"`
+	// KnownIssue is the file that expects this verdict.
+	KnownIssue string `json:"known_issue,omitempty"`
 
 	incident Incident
 	// resumed has, by column, the longest outage among the clients that are not stuck, if there are any.
 	resumed map[int]float64
+	// baseline has the other build's figures for a paired sequence.
+	baseline *Figures
 	// harms has what the run shows beyond the counted stops. It is nil unless a user's layout was measured.
 	harms topicsByHarm
 	// stopsUncompared says that topics stop, and that the accepted results do not say which may.
@@ -157,8 +161,10 @@ func stoppedSeconds(outages []measure.Outage) float64 {
 	return math.Round(sum.Seconds()*10) / 10
 }
 
-// Failed reports whether the incident broke a check, did not finish, or regressed.
-func (r Result) Failed() bool { return r.Verdict != sim.OK || r.Regression != "" }
+// Failed reports whether the incident broke a check, did not finish, or regressed, unless a known issue expects that.
+func (r Result) Failed() bool {
+	return (r.Verdict != sim.OK || r.Regression != "") && r.KnownIssue == ""
+}
 
 func formatFigure(value float64) string {
 	if value == endless {

@@ -171,7 +171,7 @@ func (g *generator) returnLate() {
 
 // CanShrink reports whether the result is that of a sequence that has failed a check.
 func (r Result) CanShrink() bool {
-	return r.incident.generated && r.incident.cut == nil && r.Check != ""
+	return r.incident.isSequence() && r.Check != "" && r.KnownIssue == ""
 }
 
 // Shrink removes events and topics from a failed sequence for as long as it fails the same check, and sets Shrunk.
