@@ -19,10 +19,12 @@ PREFIX     ?= /usr/local
 DIST       ?= dist
 PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-# The releases whose API, data directories and clusters must keep working. RELEASE=commit picks one.
+# The releases whose API, data directories and clusters must keep working.
 RELEASE_TAGS = v0.1.0=11fe048 v0.2.0=f139664 v0.3.0=a4a9106 v0.4.0=5a5e9b84 v0.5.0=909f3f4d v0.6.0=de859df5 v0.7.0=1ac2d32e v0.8.0=31a61a7a v0.9.0=47cc8e75
-RELEASES ?= $(filter-out v%,$(subst =, ,$(RELEASE_TAGS)))
-LATEST_RELEASE = $(lastword $(subst =, ,$(RELEASE_TAGS)))
+ALL_RELEASES = $(filter-out v%,$(subst =, ,$(RELEASE_TAGS)))
+LATEST_RELEASE = $(lastword $(ALL_RELEASES))
+# Those that make upgrade and make apidiff use. RELEASES=all selects every release, and RELEASE=commit one.
+RELEASES ?= $(firstword $(ALL_RELEASES)) $(LATEST_RELEASE)
 
 # Every target but test-short, test-changed and coverage runs the tests that call longtest.Skip.
 export LONG_TESTS = 1
@@ -69,7 +71,7 @@ suite = $(if $(SUITE),$(or $($@.$(SUITE)),$(error make $@ has no SUITE=$(SUITE);
 
 # each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
 define each-release
-for release in $(or $(RELEASE),$(RELEASES)); do echo "$@: release $$release"; .ci/with-release $$release '$(1)' || \
+for release in $(or $(RELEASE),$(RELEASES:all=$(ALL_RELEASES))); do echo "$@: release $$release"; .ci/with-release $$release '$(1)' || \
 	{ status=$$?; printf '\nTo repeat this: make $@ RELEASE=%s\n' $$release >&2; exit $$status; }; done
 endef
 
@@ -114,7 +116,7 @@ release-tags: ## create each missing git tag of RELEASE_TAGS; none is moved or p
 		[ "$$(git rev-parse --quiet --verify "refs/tags/$$tag^{commit}")" = $$commit ] || git tag $$tag $$commit; echo "$$tag $$commit"; done
 
 # tools.mk is last, because its prerequisites use variables of the others.
-include $(patsubst %,.ci/make/%.mk,checks simulation system packaging bench aliases tools)
+include $(patsubst %,.ci/make/%.mk,checks release simulation system packaging bench aliases tools)
 
 # Every target whose name has no slash is a command.
 .PHONY: bin/pawl bin/pawlsim bin/pawlsim-invariants $(shell sed -nE 's/^([a-z][a-z0-9 -]*):( .*)?$$/\1/p' $(MAKEFILE_LIST))

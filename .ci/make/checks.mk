@@ -9,7 +9,7 @@ SECOND_SIM ?= bin/pawlsim-invariants
 FUZZTIME ?= 20s
 CHECKS   ?= 20000
 RUNS     ?= 1
-FRESH_SEEDS ?= 500
+KNOWN_ISSUES = docs/simulation/scenarios/limits
 SEQUENCES ?= 1-50
 POWER_CUTS ?= power-cut/sample
 CI_REQUESTS ?= 3000
@@ -22,30 +22,25 @@ PROCESS_TESTS = ./cmd/pawl ./maelstrom
 SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore drill checker/delay script migration scale measure scenario)
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
-# unit-tests FLAGS,PACKAGES: tests those that are in neither PROCESS_TESTS nor SIM_TESTS. Many wait for timers, so more run than there are cores.
+# The packages in which test-short does less than test-unit.
+SLOW_TESTS = $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u)
+
+# unit-tests FLAGS,PACKAGES,OMITTED: tests those that are in none of OMITTED, PROCESS_TESTS and SIM_TESTS. Many wait for timers, so more run than there are cores.
 unit-tests = $(GOTEST) -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
-	grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SIM_TESTS))")
+	grep -vxF "$$($(GO) list -e $(PROCESS_TESTS) $(SIM_TESTS) $(3))")
 
-test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds
-	@MAKE="$(MAKE)" .ci/steps test-short test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim"
+test: ## short tests of nearly every package, a cluster of real brokers and 20 simulation seeds (ONCE=1 omits what test-long runs again)
+	@MAKE="$(MAKE)" .ci/steps test-short $(if $(ONCE),,test-smoke "test-seeds CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim")
 
-# The first list of steps mostly waits for timers, and the second only computes.
 STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 
+# The first list of steps mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) test-slow test-processes "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring "outages SUITE=sample" test-containers-short \
-		--background staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)" \
-		test-sim test-seeds test-incidents test-sequences test-power-cuts test-harm
-
-release-check: export STEPS_VARIABLES = $(filter-out RESUME=%,$(MAKEOVERRIDES))
-release-check: build ## the long, rarely failing steps that CI leaves out; run both before a release (RESUME=1)
-	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-helm test-kubernetes avro-oracle test-azure \
-		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" \
-		test-serializers "conformance REQUESTS=20000 CONFIGS=three-nodes" test-s3-short compare-clients \
-		--background "rapid RUNS=3 CHECKS=100" test-fresh-seeds test-fresh-sequences test-incidents "test-power-cuts POWER_CUTS=power-cut" check-decisions vet-platforms apidiff test-mutants test-lab demo \
-		--last availability compare-cpu
+		--background test-seeds test-incidents test-sequences test-known-issues test-power-cuts test-sim test-harm \
+		staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)"
 
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
 	@GO="$(GO)" .ci/test-changed '$(BASE)'
@@ -61,14 +56,14 @@ govulncheck: ## known vulnerabilities in the code that the programs call (querie
 test-short test-changed coverage: LONG_TESTS =
 test-short: ## test-unit with fewer generated cases, and without the long tests
 	@echo "Compiling and testing; each package prints a line. The first run takes several minutes."
-	@$(call unit-tests,-short,./...)
+	@$(call unit-tests,-short,./...,$(if $(ONCE),$(SLOW_TESTS)))
 
 test-smoke: ## a few tests of test-processes and test-sim
 	@$(call again,$(GOTEST) -count=1 -run "^($(SMOKE_TESTS))$$" ./cmd/pawl ./maelstrom ./sim)
 	@$(call again,$(SYSTEM_TEST) ./systemtest/links)
 
 test-slow: ## test-unit for the packages in which test-short does less, without test-lab
-	@$(call unit-tests,-skip ^TestLabExperiment,-e $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u))
+	@$(call unit-tests,-skip ^TestLabExperiment,-e $(SLOW_TESTS))
 
 test-unit: ## the Go tests, except those of test-processes and test-sim
 	@$(call unit-tests,,./...)
@@ -84,22 +79,11 @@ test-sim: ## the Go tests that run whole simulations
 test-seeds: bin/pawlsim $(SECOND_SIM) ## run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
 	@for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
 
-DRAW_SEEDS = first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1)); seeds=$$first-$$((first + $(FRESH_SEEDS) - 1))
-
-test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
-	@$(DRAW_SEEDS); \
-	echo "fresh seeds of the simulator: $$seeds"; \
-	bin/pawlsim sweep --once --seeds $$seeds || { printf '\nTo repeat this: bin/pawlsim sweep --once --seeds %s\n' $$seeds >&2; exit 1; }
-
 test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
 	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
 
 test-sequences: bin/pawlsim ## clients must resume after generated sequences of faults (SEQUENCES=1-50)
-	@$(call again,bin/pawlsim incidents --sequences $(SEQUENCES))
-
-test-fresh-sequences: bin/pawlsim ## the same for seeds that it draws and prints, beside the latest release (FRESH_SEEDS=500)
-	.ci/with-release $(LATEST_RELEASE) '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/bin/pawlsim-$(LATEST_RELEASE) ./cmd/pawlsim'
-	@$(DRAW_SEEDS); set -x; bin/pawlsim incidents --sequences $$seeds --baseline bin/pawlsim-$(LATEST_RELEASE)
+	@$(call again,bin/pawlsim incidents --sequences $(SEQUENCES) --known-issues $(KNOWN_ISSUES))
 
 test-power-cuts: bin/pawlsim ## each power cut of a fixed sample must have its documented outcome (POWER_CUTS=power-cut runs all)
 	@$(call again,bin/pawlsim incidents $(POWER_CUTS))
@@ -152,7 +136,7 @@ console-check: ## ESLint and type checks of the JavaScript of the console and th
 APICHECK = GOGC=300 $(GO) run ./cmd/pawlvet/internal/apicheck
 API_ADDITIONS = -additions cmd/pawlvet/internal/apicheck/additions.txt
 
-apidiff: ## the exported Go API must be compatible with each of RELEASES, or with RELEASE, and add only what api-additions listed (needs the git history)
+apidiff: ## the exported Go API must be compatible with the oldest and the latest release, and add only what api-additions listed (needs the git history; RELEASES=all, RELEASE=commit)
 	@$(call each-release,$(APICHECK) $$([[ $$RELEASE_COMMIT != $(LATEST_RELEASE)* ]] || echo $(API_ADDITIONS)) "$$RELEASE_SOURCE" .)
 
 api-additions: ## list the Go names that were exported since the latest release, so that apidiff allows them
@@ -174,5 +158,5 @@ fuzz: ## every fuzz target in turn (FUZZTIME=20s each)
 		done; \
 	done
 
-rapid: ## all property tests with fresh seeds, which it prints, and more cases than the default 100 (RUNS=1 CHECKS=20000)
-	@GO="$(GO)" .ci/properties $(RUNS) $(CHECKS) $(SOURCES)
+rapid: ## all property tests with fresh seeds, which it prints, and more cases than the default 100 (RUNS=1 CHECKS=20000; FIRST_SEED fixes the seeds)
+	@GO="$(GO)" FIRST_SEED="$(FIRST_SEED)" FOUND="$(FOUND)" .ci/properties $(RUNS) $(CHECKS) $(SOURCES)

@@ -1,4 +1,4 @@
-// Package steps tests .ci/steps, which runs the steps of make test and make release-check.
+// Package steps tests .ci/steps, which runs the steps of make test and make release-check, and the seeds of the release check.
 package steps
 
 import (
@@ -38,14 +38,14 @@ func TestSteps(t *testing.T) {
 		started       int
 		rows          []string
 	}{
-		{"a failure ends an unrecorded run", `"$0" flaky good`, false, 1, []string{"flaky | **failed**", "good | **not run**"}},
-		{"so does one in the background", `"$0" good --background flaky --last last`, false, 2, []string{"last | **not run**"}},
-		{"a recorded run continues", "git init -q; " + commit + record + "flaky good --background no-tool no-target --last last", false, 5,
+		{"a failure ends no other step", `"$0" flaky good --background last`, false, 3, []string{"flaky | **failed**", "good | passed", "last | passed"}},
+		{"nor does one in the background", `"$0" good --background flaky last`, false, 3, []string{"flaky | **failed**", "good | passed", "last | passed"}},
+		{"a recorded run continues", "git init -q; " + commit + record + "flaky good --background no-tool no-target last", false, 5,
 			[]string{"flaky | **failed**", "good | passed", "no-tool | **failed**", "no-target | **failed**", "last | passed"}},
 		{"it resumes", "touch repaired; RESUME=1 STEPS_VARIABLES=A=1 " + record + "flaky good", true, 1, []string{repeated + ", with A=1", "good | passed"}},
 		{"a full run remembers failures", record + "flaky good", true, 2, []string{repeated, "good | passed"}},
 		{"the latest attempt counts", "rm repaired; " + record + "flaky", false, 1, []string{"flaky | **failed**"}},
-		{"an interrupted run has a table", "echo $$ >pid; exec " + record + "interrupt edit", false, 1, []string{"interrupt | **unfinished**", "edit | **not run**"}},
+		{"an interrupted run has a table", "echo $$ >pid; exec " + record + "interrupt edit", false, 1, []string{"interrupt | **unknown, did not finish**", "edit | **not run**"}},
 		{"an edit voids the running step", record + "edit", false, 1, []string{"edit | **source changed**"}},
 		{"an edit prevents resuming", "RESUME=1 " + record + "good", true, 1, []string{"good | passed"}},
 		{"so does a commit", commit + "RESUME=1 " + record + "good", true, 1, []string{"good | passed"}},
