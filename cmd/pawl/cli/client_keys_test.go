@@ -23,7 +23,12 @@ type offline struct {
 	dialed []string
 }
 
-func runOffline(t *testing.T, file string, args ...string) (result offline) {
+// runOffline lists the topics with a file of client properties.
+func runOffline(t *testing.T, file string, flags ...string) offline {
+	return runOfflineIn(t, nil, append([]string{"topic", "list", "--command-config", securitytest.File(t, []byte(file))}, flags...)...)
+}
+
+func runOfflineIn(t *testing.T, env map[string]string, args ...string) (result offline) {
 	var mu sync.Mutex
 	ctx := dialer.WithNetwork(t.Context(), func(_ context.Context, _, addr string) (net.Conn, error) {
 		mu.Lock()
@@ -34,8 +39,8 @@ func runOffline(t *testing.T, file string, args ...string) (result offline) {
 		return nil, errors.New("no network")
 	})
 	var stderr bytes.Buffer
-	app := New(strings.NewReader(""), &stderr, &stderr, func(string) string { return "" })
-	code := app.Execute(ctx, app.Root(), append([]string{"topic", "list", "--command-config", securitytest.File(t, []byte(file))}, args...))
+	app := New(strings.NewReader(""), &stderr, &stderr, func(name string) string { return env[name] })
+	code := app.Execute(ctx, app.Root(), args)
 	mu.Lock()
 	defer mu.Unlock()
 	return offline{code, stderr.String(), result.dialed}
@@ -77,6 +82,28 @@ func TestFileDecidesTheCluster(t *testing.T) {
 		if got := runOffline(t, file); got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, want) {
 			t.Errorf("%q: got %+v, want only an error with %q", file, got, want)
 		}
+	}
+}
+
+// The file's two addresses cancel each other, which must not leave the default address in place of the profile's.
+func TestConflictingFileIsRejectedBesideAProfile(t *testing.T) {
+	env := map[string]string{"XDG_CONFIG_HOME": t.TempDir()}
+	if got := runOfflineIn(t, env, "profile", "create", "prod", "--brokers", "prod:1"); got.code != 0 {
+		t.Fatal(got.stderr)
+	}
+	file := securitytest.File(t, []byte("bootstrap.servers=a:1\nmetadata.broker.list=b:1"))
+	got := runOfflineIn(t, env, "topic", "create", "orders", "--profile", "prod", "--command-config", file)
+	if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, "metadata.broker.list differs") {
+		t.Errorf("got %+v, want only an error about the two keys", got)
+	}
+}
+
+// Some hosted clusters take a token as the password of PLAIN. A profile or a link saves only this reading of the file.
+func TestLongPasswordFileIsNotTruncated(t *testing.T) {
+	token := strings.Repeat("t", 2*maxPasswordBytes)
+	config, err := loadClientConfig("", []string{passwordFileKey + "=" + securitytest.File(t, []byte(token))})
+	if err != nil || config[passwordKey] != token {
+		t.Errorf("got a password of %d bytes and %v, want %d bytes", len(config[passwordKey]), err, len(token))
 	}
 }
 
@@ -193,7 +220,7 @@ func FuzzClientConfig(f *testing.F) {
 	f.Add("metadata.broker.list=a:1\r\nbootstrap.servers=\nconfig.providers=(\n"+layerFiles["PLAIN"], "pw\r\nrest")
 	f.Add(layerFiles["OAUTHBEARER"], "\xff\xfep\x00")
 	f.Fuzz(func(t *testing.T, file, password string) {
-		if line, _ := readPasswordLine(strings.NewReader(password)); strings.ContainsAny(line, "\r\n") {
+		if line, _ := readPasswordLine(strings.NewReader(password), maxPasswordBytes); strings.ContainsAny(line, "\r\n") {
 			t.Errorf("%q has the first line %q", password, line)
 		}
 		config := clientConfig{}

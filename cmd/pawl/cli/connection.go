@@ -74,7 +74,9 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 
 // needsDefaultBrokers reports whether the command would use the brokers of the default address or the default profile.
 func (a *App) needsDefaultBrokers(cmd *cobra.Command) bool {
-	isNamed := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || len(a.config.bootstrapServers()) > 0 || a.profileFlag != "" && a.profileFlag != profile.None
+	// A file's addresses override those of a profile, also if they conflict.
+	isInProfile := a.profileFlag != "" && a.profileFlag != profile.None && a.config[conflictingServersKey] == ""
+	isNamed := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || len(a.config.bootstrapServers()) > 0 || isInProfile
 	if isSchemaCommand(cmd) {
 		isNamed = isNamed || cmd.Flags().Changed("registry") || a.Getenv("PAWL_REGISTRY")+a.config[registryKey] != ""
 	}

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"net"
 	"os"
 	"strings"
@@ -31,9 +32,9 @@ const (
 	verbatimPasswordKey = "sasl.password.verbatim"
 )
 
-// readPasswordLine returns the first line of a text, which is longer than maxPasswordBytes if it was truncated.
-func readPasswordLine(r io.Reader) (string, error) {
-	line, err := bufio.NewReader(io.LimitReader(textfile.NewReader(r), maxPasswordBytes+1)).ReadString('\n')
+// readPasswordLine returns the first line of a text, which is longer than maxBytes if it was truncated.
+func readPasswordLine(r io.Reader, maxBytes int64) (string, error) {
+	line, err := bufio.NewReader(io.LimitReader(textfile.NewReader(r), maxBytes+1)).ReadString('\n')
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
@@ -62,7 +63,7 @@ func (c clientConfig) readPassword() error {
 	if err != nil { // without the path, which may be a password given by mistake
 		return Usage("%s: %v", passwordFileKey, errors.Unwrap(err))
 	}
-	line, err := readPasswordLine(bytes.NewReader(content))
+	line, err := readPasswordLine(bytes.NewReader(content), math.MaxInt32) // another cluster may take a long token
 	if err != nil {
 		return Usage("%s: %v", passwordFileKey, err)
 	}

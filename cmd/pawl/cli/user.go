@@ -178,7 +178,7 @@ func readPassword(a *App) (password string, err error) {
 	if terminal.IsTerminal(a.In) {
 		password, err = promptPassword(a.In.(*os.File), a.Err)
 	} else {
-		password, err = readPasswordLine(a.In)
+		password, err = readPasswordLine(a.In, maxPasswordBytes)
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
