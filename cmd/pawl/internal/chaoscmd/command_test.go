@@ -170,6 +170,9 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+"--faults lost-ack,crash --duration 1m --partitions 1 --recovery 1m -- pawl program poison", 1,
 				`violation: stopped after .*, crash loop at input/0@99\n`, `\d+ processes fetched input/0@99-\d+ and exited.*\n  @99 key-\d+ {"id":100}`)
 		},
+		"worker that recycles itself": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--faults outage --outage 20s --partitions 12 --recovery 40s -- pawl program recycle", 0, "exit status 0")
+		},
 		"thread pool reorders": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults lost-ack --ordered -- pawl program backwards", 1, `violation: \d+ reordered`)
 		},

@@ -15,12 +15,12 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
-// fatalFetches returns the processes that fetched the first missing record of a partition and exited by themselves
-// after some time, each with the end of what it had fetched there.
+// fatalFetches returns the processes that fetched the first missing record of a partition and failed after some
+// time, each with the end of what it had fetched there. A worker that exits with 0 may only be recycling itself.
 func (r *run) fatalFetches(p recovery.Partition, after time.Duration) map[*relay.Client]int64 {
 	exited := map[string]bool{}
 	for _, e := range r.exitsSoFar() {
-		if e.AtMillis > after.Milliseconds() {
+		if e.hasFailed && e.AtMillis > after.Milliseconds() {
 			exited[e.Process] = true
 		}
 	}

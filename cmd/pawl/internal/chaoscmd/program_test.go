@@ -56,6 +56,7 @@ func TestMain(m *testing.M) {
 //	schema               drops records until it has read a schema
 //	slow-schema          the same for one record a second, and commits automatically
 //	poison               exits at the id 100
+//	recycle              no bug; exits with 0 after 50 records
 //	backwards            writes each batch in reverse
 //	pipelined            has several requests in flight without idempotence
 //	http, careless-http  see relayOverHTTP
@@ -95,7 +96,7 @@ func program(mode string) error {
 	}
 	client, err := kgo.NewClient(opts...)
 	for uncommitted := 0; err == nil; {
-		input := client.PollFetches(running).Records()
+		input := client.PollRecords(running, map[string]int{"recycle": 10}[mode]).Records()
 		if mode == "buffer" {
 			select {
 			case <-time.After(time.Second):
@@ -131,6 +132,15 @@ func program(mode string) error {
 			}
 			if err = client.ProduceSync(ctx, output...).FirstErr(); err == nil {
 				err = client.CommitRecords(ctx, input...)
+			}
+		case "recycle":
+			err = client.ProduceSync(ctx, output...).FirstErr()
+			if err == nil {
+				err = client.CommitRecords(ctx, input...)
+			}
+			if uncommitted += len(input); err == nil && uncommitted >= 50 {
+				client.Close()
+				os.Exit(0)
 			}
 		case "backwards":
 			slices.Reverse(output)

@@ -45,6 +45,8 @@ type exit struct {
 	Process  string `json:"process"`
 	AtMillis int64  `json:"at_ms"`
 	Status   string `json:"status"`
+
+	hasFailed bool // the status was not 0
 }
 
 // newResult describes a run that has ended, with err if it has no verdict. It returns an error unless the run passed.

@@ -108,6 +108,7 @@ func (r *run) notChecked() []string {
 	}
 	addIf(r.recovery == 0, "recovery after each fault (--recovery)")
 	addIf(r.checker.ByFetches, "recovery of more than fetching, which a client may do by itself: the program rarely commits or produces")
+	addIf(r.checker.RebalancesByHabit, "progress under each new assignment: the program restarts or rebalances all the time")
 	for _, reason := range slices.Sorted(maps.Keys(r.unchecked)) {
 		list = append(list, fmt.Sprintf("recovery after %s: %s", strings.Join(r.unchecked[reason], ", "), reason))
 	}

@@ -182,6 +182,8 @@ func (r *run) startProgram(ctx context.Context) error {
 	return ctx.Err()
 }
 
+var errCleanExit = errors.New("exit status 0")
+
 // runProcess is a faults.Main that never lets its instance finish.
 func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int) error {
 	sockets, closeSockets := context.WithCancel(context.Background())
@@ -193,13 +195,13 @@ func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int
 	}
 	if err == nil {
 		env := append(r.environment(endpoints), fmt.Sprint("CHAOS_INSTANCE=", instance))
-		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, nil, r.printer(client.Name)), errors.New("exit status 0"))
+		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, nil, r.printer(client.Name)), errCleanExit)
 	}
 	if ctx.Err() == nil && !client.IsClosed() {
 		fmt.Fprintf(&r.printed, "%s exited: %v\n", client.Name, err)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.exits = append(r.exits, exit{client.Name, r.injector.Relay.Now().Milliseconds(), err.Error()})
+		r.exits = append(r.exits, exit{client.Name, r.injector.Relay.Now().Milliseconds(), err.Error(), !errors.Is(err, errCleanExit)})
 	}
 	return err
 }

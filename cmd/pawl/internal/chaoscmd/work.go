@@ -119,7 +119,8 @@ func (t *workTracker) outputOf(request *relay.Request) (ids []compare.Record, is
 	}
 	records := request.Records(localcluster.Decompressor())
 	for _, record := range records {
-		if slices.Contains(t.outputs, record.Topic) {
+		hasFailed := request.ErrorCode != 0 && record.Offset < 0
+		if slices.Contains(t.outputs, record.Topic) && !hasFailed {
 			ids = append(ids, t.identify(record))
 		}
 	}

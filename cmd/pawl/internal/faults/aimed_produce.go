@@ -99,7 +99,8 @@ func failProduceRetriably(j *injection) (string, error) {
 			break
 		}
 		isPending := func(r *relay.Request) bool {
-			return r.State == relay.Received && isProduce(r) && j.instanceOf(r.Client) != nil
+			// A broker that has never seen a producer's first batch would accept the second.
+			return r.State == relay.Received && isProduce(r) && !r.Producer.HasFirstSequence && j.instanceOf(r.Client) != nil
 		}
 		j.Relay.SetRule(func(r *relay.Request) relay.Action { return holdIf(isPending(r)) })
 		j.delay(queueTime, never)
@@ -117,7 +118,7 @@ func failProduceRetriably(j *injection) (string, error) {
 		j.delay(queueTime/2, never)
 	}
 	if failed.Load() == 0 {
-		return j.miss(noProduce)
+		return j.miss("no process sent a Produce request that it could fail")
 	}
 	return fmt.Sprintf("held %s while others queued, and failed only those, with a retriable error", plural.Count(failed.Load(), "Produce request")), nil
 }

@@ -77,8 +77,7 @@ func failService(j *injection, service localcluster.Service) (string, error) {
 	isHit := func() bool { return j.Services.count(service) > before }
 	j.delay(cacheTime-j.Services.idleTime(service), isHit)
 	var restarted string
-	if !isHit() {
-		j.emptyCaches()
+	if !isHit() && j.emptyCaches(isHit) {
 		restarted = ", after restarting every instance to empty its cache"
 		j.delayUntil(isHit)
 	}
@@ -91,15 +90,18 @@ func failService(j *injection, service localcluster.Service) (string, error) {
 }
 
 // emptyCaches restarts every instance. It first lets them commit their work, so that the new processes begin with
-// records that are not yet in the output.
-func (j *injection) emptyCaches() {
+// records that are not yet in the output. It returns false, and restarts none, if the service is hit meanwhile.
+func (j *injection) emptyCaches(isHit func() bool) bool {
+	const quietTime = 400 * time.Millisecond // a Produce that is under way may be written without an acknowledgement
 	defer j.Work.PauseInput()()
-	commits := j.hasSent(hasCommitted)
-	if commits {
-		const quietTime = 400 * time.Millisecond // a Produce that is under way may be written without an acknowledgement
-		j.delay(quietTime, never)
-		j.delay(maxDelay, func() bool { return j.Relay.Idle() >= quietTime && !j.Work.HasUncommitted() })
+	j.delay(quietTime, never)
+	if j.hasSent(hasCommitted) {
+		j.delay(maxDelay, func() bool { return isHit() || j.Relay.Idle() >= quietTime && !j.Work.HasUncommitted() })
 	}
+	if isHit() {
+		return false
+	}
+	wasDrained := !j.Work.HasUncommitted()
 	instances := j.runningInstances()
 	for _, i := range instances {
 		i.current.cancel()
@@ -109,12 +111,13 @@ func (j *injection) emptyCaches() {
 	})
 	if j.Work.HasUncommitted() {
 		j.miss("the restarted program began with records that it had already processed")
-		j.retriable = commits
+		j.retriable = wasDrained
 	}
 	for _, i := range instances {
 		i.Crash()
 		i.start()
 	}
+	return true
 }
 
 func failRegistry(j *injection) (string, error) { return failService(j, localcluster.Registry) }

@@ -27,7 +27,7 @@ const (
 	inputTime = 3 * time.Second
 	// settleTime is how long an assignment must have lasted, since a rebalance has several steps.
 	settleTime = time.Second
-	// maxAssignments is how many assignments in a row, each with progress, show that a program rebalances by habit.
+	// maxAssignments is how many assignments in a row, each with work, show that a program rebalances by habit.
 	maxAssignments = 8
 	// minRepeatedExits is how many exits at one record are a reason to wait for more.
 	minRepeatedExits = 2
@@ -83,11 +83,14 @@ type Checker struct {
 	Observe   func() Snapshot
 	// LacksOutput reports whether output may be missing for a record from Committed to End of these partitions.
 	LacksOutput func([]Partition) (bool, error)
-	// ExitsAt counts the processes that fetched the record at Missing, and exited by themselves after some time.
+	// ExitsAt counts the processes that fetched the record at Missing, and failed after some time.
 	ExitsAt func(p Partition, after time.Duration) int
 
 	// ByFetches is set once the program has gone without writes although it was working. Its fetches then count as work.
 	ByFetches bool
+	// RebalancesByHabit is set once the program's assignments have kept changing although it was working, as if it exits
+	// after each batch. Its progress then counts from the end of each fault.
+	RebalancesByHabit bool
 	// LongestStall is the longest time from the end of a fault until work went on in every partition. It is nil if that
 	// was never measured.
 	LongestStall *time.Duration
@@ -103,6 +106,7 @@ func (c *Checker) Calibrate(ctx context.Context) {
 	start := c.Observe()
 	for range 2 {
 		w := c.newWait()
+		w.isCalibration = true
 		for !w.isSettled() && w.isFed() && w.now.Time-start.Time < maxCalibration && ctx.Err() == nil {
 			w.poll()
 		}
@@ -140,7 +144,10 @@ func (c *Checker) Await(ctx context.Context) (unchecked string, err error) {
 		case len(loops) > 0:
 			c.noteStall(w.elapsed())
 			return "", &Stopped{Waited: w.elapsed(), Symptoms: loops, HasBacklog: true}
-		case resumed && w.mayCommitPastMissing(): // keep waiting
+		// If the next fault came before the commit of such a record, a rewind would deliver it again and hide its loss.
+		case resumed && w.hasPassedOverRecord() && w.elapsed() < c.Allowance/3:
+		case resumed && w.hasPassedOverRecord():
+			return "the program had passed over a record without committing it, and a later fault may have delivered it again", nil
 		case resumed && w.workers(0) > 0:
 			c.noteStall(w.stall)
 			return "", nil

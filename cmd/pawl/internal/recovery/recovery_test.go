@@ -258,6 +258,22 @@ func TestCrashLoopEndsWithinTheAllowance(t *testing.T) {
 	})
 }
 
+func TestCommitThatSticksAtAMissingRecordIsAStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(habits{partitions: 3, instances: 1, commitRecords: 1, outputEvery: 1, isOutputKnown: true})
+		c.Calibrate(t.Context())
+		missing := m.Partitions[0].End - 1
+		c.Observe = func() Snapshot {
+			s := m.observe()
+			s.Partitions[0].Missing, s.Partitions[0].Committed = missing, missing
+			return s
+		}
+		if unchecked, err := c.Await(t.Context()); !errors.As(err, new(*Stopped)) {
+			t.Errorf("got %q, %v", unchecked, err)
+		}
+	})
+}
+
 func TestNextFaultWaitsForTheCommitOfASkippedRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, c := newModel(habits{partitions: 1, instances: 1, commitRecords: 1, commitInterval: 30 * time.Second, outputEvery: 1, isOutputKnown: true})

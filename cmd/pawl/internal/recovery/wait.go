@@ -11,20 +11,20 @@ type wait struct {
 	*Checker
 	start, now Snapshot
 	// base is the snapshot from which progress counts: start, or the first one after the last assignment.
-	base        Snapshot
-	assignments int                   // earlier values of base under which the program made progress
-	firstOutput map[int]int64         // by partition, its end when a record that arrived after base was first done
-	recent      []Snapshot            // those of the last echoTime and one more, oldest first
-	advanced    map[int]time.Duration // by partition, when Done last grew
-	unblocked   map[int]time.Duration // by partition, when Missing last grew
-	stall       time.Duration         // until there was some work for every partition
-	stallEnded  bool
+	base          Snapshot
+	isCalibration bool                  // no fault has come yet
+	assignments   int                   // earlier values of base under which the program worked
+	firstOutput   map[int]int64         // by partition, its end when Missing first passed a record that arrived after base
+	recent        []Snapshot            // those of the last echoTime and one more, oldest first
+	advanced      map[int]time.Duration // by partition, when Missing last grew
+	stall         time.Duration         // until there was some work for every partition
+	stallEnded    bool
 }
 
 func (c *Checker) newWait() *wait {
 	start := c.Observe()
 	return &wait{Checker: c, start: start, now: start, base: start, recent: []Snapshot{start},
-		firstOutput: map[int]int64{}, advanced: map[int]time.Duration{}, unblocked: map[int]time.Duration{}}
+		firstOutput: map[int]int64{}, advanced: map[int]time.Duration{}}
 }
 
 func (w *wait) elapsed() time.Duration { return w.now.Time - w.start.Time }
@@ -33,17 +33,14 @@ func (w *wait) poll() {
 	time.Sleep(pollInterval)
 	previous := w.now
 	w.now = w.Observe()
-	if w.now.lastAssignment() > previous.lastAssignment() && !w.rebalancesByHabit() {
+	if w.now.lastAssignment() > previous.lastAssignment() && w.followsAssignments() {
 		w.rebase()
 	}
 	for index, p := range w.now.Partitions {
-		if p.Done > previous.Partitions[index].Done {
+		if p.Missing > previous.Partitions[index].Missing {
 			w.advanced[index] = w.now.Time
 		}
-		if p.Missing > previous.Partitions[index].Missing {
-			w.unblocked[index] = w.now.Time
-		}
-		if w.firstOutput[index] == 0 && p.Done > w.base.Partitions[index].End {
+		if w.firstOutput[index] == 0 && p.Missing > w.base.Partitions[index].End {
 			w.firstOutput[index] = p.End
 		}
 	}
@@ -59,27 +56,25 @@ func (w *wait) poll() {
 	}
 }
 
+// lastAssignment returns when a process last got an assignment. One without a group takes its partitions as it starts.
 func (s Snapshot) lastAssignment() (last time.Duration) {
 	for _, i := range s.Instances {
-		last = max(last, i.Assigned)
+		last = max(last, i.Assigned, i.Started)
 	}
 	return last
 }
 
+func (w *wait) followsAssignments() bool { return !w.isCalibration && !w.RebalancesByHabit }
+
 // rebase discards the evidence so far, since a partition may have gone to a consumer that is dead.
 func (w *wait) rebase() {
-	for _, at := range w.advanced {
-		if at > w.base.Time {
-			w.assignments++
-			break
-		}
+	if w.workers(w.base.Time-w.start.Time) > 0 {
+		w.assignments++
 	}
+	w.RebalancesByHabit = w.assignments >= maxAssignments
 	w.base = w.now
 	clear(w.firstOutput)
 }
-
-// rebalancesByHabit is true of a program whose assignments may never last, such as one that exits after each batch.
-func (w *wait) rebalancesByHabit() bool { return w.assignments >= maxAssignments }
 
 // isOverdue reports whether the allowance is used up. An assignment during it renews it.
 func (w *wait) isOverdue() bool {
@@ -89,7 +84,7 @@ func (w *wait) isOverdue() bool {
 // crashLoops describes the partitions in which restarts have not come past one record.
 func (w *wait) crashLoops() (loops []string) {
 	for index, p := range w.now.Partitions {
-		since := max(w.start.Time, w.unblocked[index])
+		since := max(w.start.Time, w.advanced[index])
 		if w.now.Time-since >= w.Allowance/4 && w.ExitsAt(p, since) >= minRepeatedExits && w.ExitsAt(p, 0) >= MinLoopExits {
 			loops = append(loops, fmt.Sprintf("each restart fetches %s/%d@%d again, and exits", p.Topic, p.Index, p.Missing))
 		}
@@ -101,16 +96,21 @@ func (w *wait) crashLoops() (loops []string) {
 // is too young to show that it will not. Its work on other records then proves nothing.
 func (w *wait) mayExitAgain(index int) bool {
 	p := w.now.Partitions[index]
+	since := w.advanced[index]
+	if p.Missing == 0 { // the program may never commit, so that all its exits seem to be at that record
+		since = w.start.Time
+	}
 	isYoung := w.now.Time-w.now.Instances[p.Reader].Started < w.Allowance/4
-	return isYoung && p.Missing > 0 && w.unblocked[index] == 0 && w.ExitsAt(p, 0) >= minRepeatedExits
+	return isYoung && w.ExitsAt(p, since) >= minRepeatedExits
 }
 
-// mayCommitPastMissing reports whether the program has passed over a record, and has yet to show whether it is lost.
-// If the next fault came before that commit, a rewind would deliver the record again and hide the bug.
-func (w *wait) mayCommitPastMissing() bool {
+// hasPassedOverRecord reports whether a record from before the wait has stayed without output or commit, although later
+// ones have output.
+func (w *wait) hasPassedOverRecord() bool {
 	for index, p := range w.now.Partitions {
-		if p.Missing < min(p.Done, w.start.Partitions[index].End) {
-			return w.elapsed() < w.Allowance/3
+		isMoving := w.now.Time-w.advanced[index] < settleTime
+		if p.Missing < min(p.Done, w.start.Partitions[index].End) && !isMoving {
+			return true
 		}
 	}
 	return false
@@ -153,15 +153,15 @@ func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 	// A slow reader may work on one partition for long. One that keeps up with a partition has time for its others.
 	keepsUp, advanced := map[int]bool{}, map[int]time.Duration{}
 	for index, p := range w.now.Partitions {
-		if p.Done > w.recent[0].Partitions[index].End && !w.ByFetches {
+		if p.Committed > w.recent[0].Partitions[index].End && !w.ByFetches {
 			keepsUp[p.Reader] = true
 		}
 		advanced[p.Reader] = max(advanced[p.Reader], w.advanced[index])
 	}
-	isSettled := w.now.Time-w.now.lastAssignment() >= min(echo, settleTime) || w.rebalancesByHabit()
+	isSettled := w.now.Time-w.now.lastAssignment() >= min(echo, settleTime) || !w.followsAssignments()
 	for index, p := range w.now.Partitions {
 		isCommitted := p.Committed > w.base.Partitions[index].End
-		isOutput := w.firstOutput[index] > 0 && p.Done > w.firstOutput[index]
+		isOutput := w.firstOutput[index] > 0 && p.Missing > w.firstOutput[index]
 		isIdle := w.pending([]int{index}) == 0 && (w.now.InputEnded || w.now.Time-w.base.Time >= inputTime)
 		advances := w.advanced[index] > w.base.Time+echo
 
@@ -170,7 +170,7 @@ func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 		if w.ByFetches {
 			worked = max(worked, reader.Fetched)
 		}
-		readerIsBusy := worked > max(w.start.Time, reader.Started, reader.Assigned)+echo && !keepsUp[p.Reader]
+		readerIsBusy := worked > w.base.Time+echo && !keepsUp[p.Reader]
 
 		hasProgress := isCommitted || isOutput || isIdle || advances || readerIsBusy
 		if !hasProgress || !isSettled || w.mayExitAgain(index) {
@@ -184,7 +184,7 @@ func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 func (w *wait) pending(partitions []int) (records int64) {
 	for _, index := range partitions {
 		p := w.now.Partitions[index]
-		done := p.Done
+		done := p.Missing
 		switch {
 		case w.ByFetches:
 			done = p.Fetched

@@ -60,6 +60,7 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 				req.Ranges = append(req.Ranges, Range{r.partition(t.Topic, t.TopicID, p.Partition), start - end, 0})
 				var batch kmsg.RecordBatch
 				req.Producer.Idempotent = batch.ReadFrom(p.Records) == nil && batch.ProducerID >= 0
+				req.Producer.HasFirstSequence = req.Producer.HasFirstSequence || req.Producer.Idempotent && batch.FirstSequence == 0
 				if keepsBatches {
 					req.Batches = append(req.Batches, slices.Clone(p.Records))
 					r.batchBytes += len(p.Records)

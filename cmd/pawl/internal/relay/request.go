@@ -78,6 +78,7 @@ type Request struct {
 type Producer struct {
 	Acks                      int16
 	Idempotent, Transactional bool
+	HasFirstSequence          bool // the request has its first idempotent batch for some partition
 }
 
 // Partition names a partition.
@@ -98,9 +99,10 @@ func (r *Request) IsWrite() bool { return r.Kind >= Produce }
 // Succeeded reports whether the broker has responded without an error.
 func (r *Request) Succeeded() bool { return r.State >= Applied && r.ErrorCode == 0 }
 
-// IsAcknowledgedProduce reports whether a producer takes the request for written.
+// IsAcknowledgedProduce reports whether a producer takes the records of any partition of the request for written.
 func (r *Request) IsAcknowledgedProduce() bool {
-	return r.Kind == Produce && r.State == Completed && r.ErrorCode == 0 || r.IsWeaklyAcknowledged()
+	isWritten := func(g Range) bool { return g.Start >= 0 }
+	return r.Kind == Produce && r.State == Completed && slices.ContainsFunc(r.Ranges, isWritten) || r.IsWeaklyAcknowledged()
 }
 
 // IsWeaklyAcknowledged reports whether a producer takes the request for written before it has been replicated.
@@ -108,7 +110,7 @@ func (r *Request) IsWeaklyAcknowledged() bool {
 	return r.Kind == Produce && (r.Producer.Acks == 0 && r.State == Forwarded || r.Producer.Acks == 1 && r.State == Completed && r.ErrorCode == 0)
 }
 
-// Records decodes the batches of a Produce. The records have their offsets only if it has succeeded.
+// Records decodes the batches of a Produce. The offsets are negative in a partition that has not acknowledged its batch.
 func (r *Request) Records(decompressor kgo.Decompressor) (records []*kgo.Record) {
 	for i, batch := range r.Batches {
 		g := r.Ranges[i]
