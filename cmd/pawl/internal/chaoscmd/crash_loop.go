@@ -60,7 +60,8 @@ func (r *run) findCrashLoops(input []*kgo.Record) (loops []crashLoop) {
 		}
 	}
 	slices.SortStableFunc(loops, func(a, b crashLoop) int { return cmp.Compare(b.exits, a.exits) })
-	return loops
+	// Every process that the record has stopped has fetched its partition. The others stand still only as a result.
+	return slices.DeleteFunc(slices.Clone(loops), func(l crashLoop) bool { return 5*l.exits < 4*loops[0].exits })
 }
 
 // explainCrashLoops returns "" without any. The requests cannot show at which record of a batch a process exits.

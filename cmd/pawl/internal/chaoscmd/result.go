@@ -128,7 +128,7 @@ func (r *run) summary(f findings) string {
 func (r *run) explain(f findings) (text string, evidence []relay.Request) {
 	text, evidence = r.injector.Explain(append(f.problems, r.namedByCheck(f)...))
 	for _, p := range f.problems {
-		if allLost := p.Kind == compare.Lost && len(p.Records) == len(f.expected); allLost && r.sink != "" {
+		if allLost := p.Kind == compare.Lost && len(p.Records)+f.counts[compare.Unprocessed] >= len(f.expected); allLost && r.sink != "" {
 			text += fmt.Sprintf("No line of --sink matches the input. Each must be the %s of one record (--match), and nothing else.\n", r.match)
 		} else if allLost {
 			text += fmt.Sprintf("No record of the topic %q matches the input. Check --output, and give --match if the program changes records.\n",

@@ -165,7 +165,7 @@ func (r *run) startProgram(ctx context.Context) error {
 		case connected < r.instances:
 			missing = fmt.Sprintf("connecting from each of its %d instances (--instances)", r.instances)
 		case unfetched >= 0:
-			missing = fmt.Sprintf("fetching every partition of the topic %q (--input)", r.inputs[unfetched])
+			missing = fmt.Sprintf("fetching every partition of the topic %q (--input), for which it must use neither SASL nor TLS", r.inputs[unfetched])
 		default:
 			return nil
 		}

@@ -78,7 +78,7 @@ func (r *run) checkSinkIsNew(ctx context.Context) error {
 	}
 	rows, sinkErr := r.readSink(ctx, 0)
 	if sinkErr != nil {
-		return fmt.Errorf("%w; the command must also work before the first record, so create the sink in --setup", sinkErr)
+		return fmt.Errorf("%w; the command was %q, and must also work before the first record: create the sink in --setup if it is missing", sinkErr, r.sink)
 	}
 	input, _, err := r.read(r.inputs, 0) // --setup or the program may have added records
 	if err != nil {

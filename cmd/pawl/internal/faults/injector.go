@@ -119,7 +119,7 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 	if err != nil {
 		return err
 	}
-	if err := in.Cluster.AwaitHealthy(); err != nil {
+	if err := in.awaitCluster(); err != nil {
 		return err
 	}
 	steps := newSchedule(in.Seed, in.schedules, duration, selected)
@@ -138,7 +138,7 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 		return err
 	}
 	maps.DeleteFunc(in.Missed, func(name, _ string) bool { return j.achieved[name] })
-	if err := in.Cluster.AwaitHealthy(); err != nil {
+	if err := in.awaitCluster(); err != nil {
 		return err
 	}
 	missing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
@@ -147,6 +147,13 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 	if len(missing) > 0 {
 		return fmt.Errorf("%s %w in %v: %s; keep the application busy throughout, inject for longer, or leave it out",
 			strings.Join(missing, ", "), ErrNoEffect, duration, cmp.Or(in.Missed[missing[0]], "it found no target"))
+	}
+	return nil
+}
+
+func (in *Injector) awaitCluster() error {
+	if err := in.Cluster.AwaitHealthy(); err != nil {
+		return fmt.Errorf("the cluster itself is not healthy, which can happen on an overloaded machine: %w", err)
 	}
 	return nil
 }
@@ -258,7 +265,7 @@ func (j *injection) runStep() error {
 }
 
 func (j *injection) attempt() error {
-	if err := j.Cluster.AwaitHealthy(); err != nil {
+	if err := j.awaitCluster(); err != nil {
 		return err
 	}
 	if kinds[j.fault].aimed {
@@ -285,7 +292,7 @@ func (j *injection) attempt() error {
 	if j.AfterFault == nil {
 		return nil
 	}
-	if err := j.Cluster.AwaitHealthy(); err != nil {
+	if err := j.awaitCluster(); err != nil {
 		return err
 	}
 	j.elapsed.Store(int64(j.end))
