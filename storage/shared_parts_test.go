@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -23,13 +24,15 @@ func joined(parts []storage.Part) []byte {
 }
 
 // newSharingLog returns a store whose first log has ten records. It has a base, and then a pending checkpoint with an idleSnapshot.
-func newSharingLog(t *testing.T) *manyLogs {
+func newSharingLog(t *testing.T) *manyLogs { return newLogWithSnapshot(t, idleSnapshot("latest")) }
+
+func newLogWithSnapshot(t *testing.T, snapshot []storage.Part) *manyLogs {
 	m := newManyLogs(t, 2)
 	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1, ShareLists: true})
 	for offset := range record.Offset(8) {
 		m.append(0, 2+offset)
 	}
-	m.beginWith(idleSnapshot("latest"))
+	m.beginWith(snapshot)
 	return m
 }
 
@@ -220,5 +223,56 @@ func TestChangedLogLeavesItsSegmentsAndEpochsToTheBase(t *testing.T) {
 	got := recovered.Logs[0]
 	if got.Damage != nil || got.View.End() != want.End() || !slices.Equal(got.View.Epochs(), want.Epochs()) || got.Watermark != 150 {
 		t.Errorf("recovered a log that ends at %d, with the watermark %d and the damage %v", got.View.End(), got.Watermark, got.Damage)
+	}
+}
+
+func TestEmptySnapshotIsNotAMissingOne(t *testing.T) {
+	m := newSharingLog(t)
+	m.finish()
+	if err := m.store.BeginCheckpoint([]storage.Snapshot{{Data: []byte{}}}); err != nil {
+		t.Fatal(err)
+	}
+	m.finish()
+	_, recovered, err := storage.Open(m.disk.Kill(), storage.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := recovered.Logs[0].Snapshot; got == nil || len(got) > 0 {
+		t.Errorf("recovered the snapshot %#v", got)
+	}
+}
+
+func TestJournalThatRefersToAMissingPartIsCorrupt(t *testing.T) {
+	m, other := newSharingLog(t), newLogWithSnapshot(t, []storage.Part{storage.SharedPart(bytes.Repeat([]byte{'o'}, idleBytes))})
+	m.rebase()
+	m.raiseStart(1)
+	other.rebase()
+	files := m.disk.Contents()
+	for _, name := range []string{"checkpoint", "checkpoint.base"} {
+		files[name] = other.disk.Contents()[name]
+	}
+	_, _, err := storage.Open(simdisk.New().Restore(files), storage.DefaultConfig())
+	if d := new(*storage.DamageError); !errors.As(err, d) || !strings.Contains((*d).What, "lacks a part") {
+		t.Errorf("open: %v", err)
+	}
+}
+
+func TestStartOutsideALogJournalsNoSnapshot(t *testing.T) {
+	m := newSharingLog(t)
+	m.raiseStart(2)
+	for name, c := range map[string]struct {
+		partition int32
+		start     record.Offset
+		want      error
+	}{
+		"an unknown log":    {9, 3, storage.ErrUnknownLog},
+		"beyond the end":    {0, 11, storage.ErrOutOfRange},
+		"the current start": {0, 2, nil},
+	} {
+		e := m.store.Edit()
+		journaledBytes := e.RaiseStartInParts(storage.LogID{Partition: c.partition}, c.start, idleSnapshot("start"))
+		if err := e.Commit()[0].Err; journaledBytes != 0 || !errors.Is(err, c.want) {
+			t.Errorf("%s: journaled %d bytes, with the error %v", name, journaledBytes, err)
+		}
 	}
 }

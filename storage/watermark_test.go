@@ -164,3 +164,45 @@ func TestGeneratedWatermarks(t *testing.T) {
 		w.restart(id)
 	}, "full disk", "impossible watermark", "watermark that outlived its records")
 }
+
+func TestCorruptOrUnknownLogTakesNoWatermark(t *testing.T) {
+	id, disk := ids()[0], simdisk.New()
+	store, _, err := storage.Open(disk, storage.DefaultConfig())
+	must(t, err)
+	write := unsyncedWrite(0, 600)
+	write.PageCache, write.Watermarks = false, []storage.Watermark{{Log: id}}
+	must(t, store.Commit([]storage.Write{write})[0].Err)
+	must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
+	must(t, disk.Remove(firstSegment(t, disk)))
+
+	// The first checkpoint records the corruption, so the next start replays the watermark onto a corrupt log. The second
+	// saves the watermark that the store has in memory.
+	for _, checkpointsLast := range []bool{false, true, false} {
+		disk = disk.Kill()
+		store, recovered, err := storage.Open(disk, storage.DefaultConfig())
+		must(t, err)
+		if log := recovered.Logs[0]; log.Damage == nil || log.Watermark != 0 || len(recovered.Logs) > 1 {
+			t.Fatalf("recovered %d logs, the first with the watermark %d and the damage %v", len(recovered.Logs), log.Watermark, log.Damage)
+		}
+		must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
+		must(t, store.SaveWatermarks([]storage.Watermark{{Log: id, Offset: 1}, {Log: ids()[1]}}, false))
+		if checkpointsLast {
+			must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
+		}
+	}
+}
+
+func TestWriteWithoutBatchesLeavesItsWatermarkToTheNextCheckpoint(t *testing.T) {
+	m := newManyLogs(t, 2)
+	before := m.disk.Stats().BytesWritten
+	must(t, m.store.Commit([]storage.Write{{Watermarks: []storage.Watermark{{Offset: 1}}}})[0].Err)
+	if written := m.disk.Stats().BytesWritten - before; written > 0 {
+		t.Errorf("the commit wrote %d bytes", written)
+	}
+	m.checkpoint()
+	_, recovered, err := storage.Open(m.disk.Kill(), storage.DefaultConfig())
+	must(t, err)
+	if got := recovered.Logs[0].Watermark; got != 1 {
+		t.Errorf("recovered the watermark %d", got)
+	}
+}
