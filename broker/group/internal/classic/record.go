@@ -93,8 +93,8 @@ func (gs *Groups) Replay(r shard.Record, _ record.Timestamp) error {
 	return nil
 }
 
-// persistStaticMemberID stores the new member id of a static member during a rebalance. Otherwise a new
-// coordinator would load the old id and fence the member, which is fatal to the client.
+// persistStaticMemberID stores the new member id and the timeouts of a static member during a rebalance. Otherwise a
+// new coordinator would load the old id and fence the member, which is fatal to the client.
 //
 // The current generation cannot be recorded before it is stable, so the function appends a copy of the last
 // record in which only this member is changed. It does nothing if that record lacks the member, or already
@@ -113,6 +113,7 @@ func (g *Group) persistStaticMemberID(m *member, out *shard.Out) {
 	for i := range v.Members {
 		if r := &v.Members[i]; r.MemberID == oldID {
 			r.MemberID, r.ClientID, r.ClientHost = m.ID, m.ClientID, m.ClientHost
+			r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = int32(m.SessionTimeout.Milliseconds()), int32(m.RebalanceTimeout.Milliseconds())
 		}
 	}
 	if v.Leader != nil && *v.Leader == oldID {
