@@ -42,6 +42,8 @@ func Attach(c *cluster.Cluster) []Checker {
 		dataDirChecker{b},
 		journalChecker{b, map[machineDisk]int64{}},
 		dirAssignmentChecker{b},
+		openReplicasChecker{b},
+		newMemberTimeoutsChecker(b),
 		newCompressionChecker(b),
 		linearizabilityChecker{b},
 		newSalvageChecker(b),

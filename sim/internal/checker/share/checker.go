@@ -30,6 +30,7 @@ const (
 	CheckStartOffset   = "only processed or removed records are finished"
 	CheckDeliveryCount = "delivery counts rise"
 	CheckBackoff       = "released records wait for their backoff"
+	CheckWait          = "a share fetch waits only for missing records"
 	CheckFencing       = "stale share state writes change nothing"
 	CheckDeadLetters   = "rejected and exhausted records reach the dead-letter topic"
 	CheckAdded         = "added partitions are consumed from their start"
@@ -50,8 +51,10 @@ type Host struct {
 	Topic func(metadata.TopicID) (name string, exists bool)
 	// MayBeCorrupt reports whether a fault may have changed the bytes that a node sends.
 	MayBeCorrupt func() bool
-	Violate      func(check, format string, args ...any)
-	Count        func(event string)
+	// MayBeRemote reports whether some replica may have a record only in the object store.
+	MayBeRemote func(topic string, partition int32, offset record.Offset) bool
+	Violate     func(check, format string, args ...any)
+	Count       func(event string)
 }
 
 // Key identifies a share partition.

@@ -38,6 +38,7 @@ func newFixture() *fixture {
 		Log:          func(storage.LogID) *cleanup.Log { return f.log },
 		Topic:        func(metadata.TopicID) (string, bool) { return "jobs", true },
 		MayBeCorrupt: func() bool { return false },
+		MayBeRemote:  func(string, int32, record.Offset) bool { return false },
 		Violate: func(check, format string, args ...any) {
 			f.violated = cmp.Or(f.violated, check+": "+fmt.Sprintf(format, args...))
 		},
@@ -49,7 +50,7 @@ func newFixture() *fixture {
 	f.append(job().Build(record.Options{Producer: &record.Producer{ID: 7}, Transactional: true}))
 	f.append(record.NewMarker(7, 0, record.Marker{}, 0))
 
-	f.Configured(testKey.Group, Settings{LockDuration: lockDuration, DeliveryLimit: 2, ReadCommitted: true, FromEarliest: true, DeadLetters: true, CopyRecords: true})
+	f.Configured(testKey.Group, Settings{LockDuration: lockDuration, DeliveryLimit: 2, MaxLocks: 10, ReadCommitted: true, FromEarliest: true, DeadLetters: true, CopyRecords: true})
 	f.stored = Snapshot{StateEpoch: 1, LeaderEpoch: 1}
 	f.store(noOffset)
 	f.store(0)
@@ -207,6 +208,8 @@ func (f *fixture) load(states map[Key]Snapshot) {
 	f.CheckLoaded(states, func(Key) bool { return true })
 }
 
+func (f *fixture) disconnect(member uint64) { f.ConnClosed(f.node.Process, member, f.node.Now) }
+
 func (f *fixture) wait(d time.Duration) { f.node.Now = f.node.Now.Add(d) }
 
 func TestChecks(t *testing.T) {
@@ -218,7 +221,7 @@ func TestChecks(t *testing.T) {
 		check, text string
 	}{
 		{"redelivery after expiry", func(f *fixture) { f.fetch(1, 0, 1); f.wait(lockDuration); f.fetch(2, 0, 2) }, "", ""},
-		{"redelivery after a disconnection", func(f *fixture) { f.fetch(1, 0, 1); f.ConnClosed(f.node.Process, 1); f.fetch(2, 0, 2) }, "", ""},
+		{"redelivery after a disconnection", func(f *fixture) { f.fetch(1, 0, 1); f.disconnect(1); f.fetch(2, 0, 2) }, "", ""},
 		{"redelivery by the next leader", func(f *fixture) { f.fetch(1, 0, 1); f.failOver(); f.fetch(2, 0, 1) }, "", ""},
 		{"overlapping locks", func(f *fixture) { f.fetch(1, 0, 1); f.fetch(2, 0, 2) }, CheckLocks, "a locked record"},
 		{"ignored renewal", func(f *fixture) {
@@ -233,7 +236,7 @@ func TestChecks(t *testing.T) {
 		{"undelivered record", func(f *fixture) { f.ack(1, 0, Release)(0) }, CheckLocks, "a member acknowledges a record that was never"},
 		{"lock of a closed session", func(f *fixture) {
 			f.fetch(1, 0, 1)
-			f.ConnClosed(f.node.Process, 1)
+			f.disconnect(1)
 			f.ack(1, 0, Release)(0)
 		}, CheckLocks, "a lock outlasts"},
 

@@ -3,6 +3,7 @@ package share
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -82,11 +83,15 @@ type session struct {
 // sessionSpan is a period in which a session has forgotten no partition. Each delivery of a record points to the span
 // in which it happened. closed is set if the span ended because the session closed, in which case the node has
 // certainly released all records that were acquired during the span.
-type sessionSpan struct{ closed bool }
+type sessionSpan struct {
+	closed   bool
+	closedBy clock.Instant // the latest time at which it may have closed, by the node's clock
+	sources  []source
+}
 
 // close records that the node has certainly closed the session.
-func (s *session) close() {
-	s.span.closed = true
+func (s *session) close(now clock.Instant) {
+	s.span.closed, s.span.closedBy = true, now
 	s.span = &sessionSpan{}
 }
 
@@ -96,6 +101,7 @@ type Exchange struct {
 	began   sequence
 	status  NodeStatus // at the beginning
 	acks    []*partitionAcks
+	maxWait time.Duration // 0 unless the request may wait for records
 	// replacedConns are the connections of the session that the request replaces.
 	replacedConns []uint64
 }
@@ -107,6 +113,9 @@ func (c *Checker) Begin(status NodeStatus, conn uint64, req kmsg.Request) *Excha
 	switch req := req.(type) {
 	case *kmsg.ShareFetchRequest:
 		x.session, sessionEpoch = c.session(status.Process, *req.GroupID, *req.MemberID), req.ShareSessionEpoch
+		if req.MaxRecords > 0 {
+			x.maxWait = time.Duration(req.MaxWaitMillis) * time.Millisecond
+		}
 		if len(req.ForgottenTopicsData) > 0 {
 			x.session.span = &sessionSpan{}
 		}
@@ -138,7 +147,10 @@ func (c *Checker) Begin(status NodeStatus, conn uint64, req kmsg.Request) *Excha
 		s.span = &sessionSpan{}
 	case CloseSession:
 		s.ends++
-		s.close()
+		s.close(status.Now)
+	}
+	for i, source := range s.span.sources {
+		s.span.sources[i].stableEnd = source.partition.log.LastStable(0)
 	}
 	if !slices.Contains(s.conns, conn) {
 		s.conns = append(s.conns, conn)
@@ -155,14 +167,14 @@ func (c *Checker) session(process Process, group, member string) *session {
 }
 
 // ConnClosed records that a process has learned of the end of a connection.
-func (c *Checker) ConnClosed(process Process, conn uint64) {
+func (c *Checker) ConnClosed(process Process, conn uint64, at clock.Instant) {
 	now := c.tick()
 	for _, s := range c.sessions { //pawl:unordered the sessions are independent
 		if s.process == process && slices.Contains(s.conns, conn) {
 			s.ends++
 			s.lastEvent = now
 			if conn == s.opener {
-				s.close()
+				s.close(at)
 			}
 		}
 	}
@@ -189,6 +201,7 @@ func (c *Checker) End(x *Exchange, status NodeStatus, resp kmsg.Response) {
 		}
 	}
 	if fetch, ok := resp.(*kmsg.ShareFetchResponse); ok {
+		c.checkEmptyFetch(x, status, fetch)
 		for _, t := range fetch.Topics {
 			for _, p := range t.Partitions {
 				if len(p.AcquiredRecords) > 0 {

@@ -1,6 +1,8 @@
 package share
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -57,6 +59,9 @@ func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, range
 		c.host.Violate(CheckStartOffset, "records are delivered before a start offset is stored: %v", p)
 		return
 	}
+	span := x.session.span
+	span.sources = slices.DeleteFunc(span.sources, func(s source) bool { return s.partition == p })
+	span.sources = append(span.sources, source{partition: p, by: by})
 	for _, acquired := range ranges {
 		for offset := record.Offset(acquired.FirstOffset); offset <= record.Offset(acquired.LastOffset); offset++ {
 			r := e.record(offset)
@@ -67,7 +72,7 @@ func (c *Checker) checkAcquired(x *Exchange, end NodeStatus, p *partition, range
 			c.checkRedelivery(x, p, e, by, offset, acquired.DeliveryCount)
 			c.checkBackoff(p, r, offset, by, end.Now)
 			r.lock = p.newLock(x.session, by, end.Now)
-			r.delivery = delivery{by: by, count: acquired.DeliveryCount, span: x.session.span}
+			r.delivery = delivery{by: by, count: acquired.DeliveryCount, span: span}
 			r.attempts = max(r.attempts, acquired.DeliveryCount)
 		}
 	}

@@ -68,8 +68,11 @@ func Attach(c *cluster.Cluster, groups []string, deadLetterTopic string, count f
 			return o.topicNames[id], exists
 		},
 		MayBeCorrupt: func() bool { return c.Exempt.Excuses(exempt.Anywhere(), exempt.CorruptResponse) },
-		Violate:      o.Violate,
-		Count:        count,
+		MayBeRemote: func(topic string, index int32, offset record.Offset) bool {
+			return c.Check.MayBeRemote(history.Partition{Topic: topic, Index: index}, offset)
+		},
+		Violate: o.Violate,
+		Count:   count,
 	})
 	c.Observers = append(c.Observers, o)
 	c.Taps = append(c.Taps, o)
@@ -167,6 +170,7 @@ func (o *Observer) settings(image metadata.Image, group string) Settings {
 		Backoff:       backoff,
 		LockDuration:  time.Duration(number("share.record.lock.duration.ms")) * time.Millisecond,
 		DeliveryLimit: int16(number("share.delivery.count.limit")),
+		MaxLocks:      number("share.partition.max.record.locks"),
 		ReadCommitted: values["share.isolation.level"] == "read_committed",
 		FromEarliest:  values["share.auto.offset.reset"] == "earliest",
 		DeadLetters:   values["errors.deadletterqueue.topic.name"] != "",
@@ -211,7 +215,7 @@ func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
 
 	switch ev := ev.(type) {
 	case broker.ConnClosed:
-		o.ConnClosed(processOf(m), ev.Conn)
+		o.ConnClosed(processOf(m), ev.Conn, m.Now())
 	case broker.Request:
 		var group *string
 		switch body := ev.Body.(type) {

@@ -6,6 +6,7 @@ import "time"
 type Settings struct {
 	LockDuration  time.Duration
 	DeliveryLimit int16
+	MaxLocks      int64 // share.partition.max.record.locks
 	ReadCommitted bool
 	FromEarliest  bool // share.auto.offset.reset is earliest
 	DeadLetters   bool // a dead-letter topic is named
@@ -20,11 +21,13 @@ type groupSettings struct {
 	minLockDuration    time.Duration
 	minLimit, maxLimit int16
 	minBackoff         Backoff
+	minMaxLocks        int64
 
 	everReadCommitted, everReadUncommitted bool
 	everFromLatest                         bool
 	everWithoutDeadLetters                 bool
 	everWithoutCopies                      bool
+	everWithBackoff                        bool
 }
 
 func (c *Checker) group(id string) *groupSettings {
@@ -38,11 +41,13 @@ func (c *Checker) group(id string) *groupSettings {
 func (c *Checker) Configured(group string, s Settings) {
 	g := c.group(group)
 	if !g.known {
-		*g = groupSettings{known: true, minLockDuration: s.LockDuration, minLimit: s.DeliveryLimit, minBackoff: s.Backoff}
+		*g = groupSettings{known: true, minLockDuration: s.LockDuration, minLimit: s.DeliveryLimit, minBackoff: s.Backoff, minMaxLocks: s.MaxLocks}
 	}
 	g.minBackoff.Initial = min(g.minBackoff.Initial, s.Backoff.Initial)
 	g.minBackoff.Max = min(g.minBackoff.Max, s.Backoff.Max)
 	g.minLockDuration = min(g.minLockDuration, s.LockDuration)
+	g.minMaxLocks = min(g.minMaxLocks, s.MaxLocks)
+	g.everWithBackoff = g.everWithBackoff || s.Backoff != Backoff{}
 	g.minLimit = min(g.minLimit, s.DeliveryLimit)
 	g.maxLimit = max(g.maxLimit, s.DeliveryLimit)
 	g.everReadCommitted = g.everReadCommitted || s.ReadCommitted

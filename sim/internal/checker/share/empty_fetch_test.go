@@ -1,0 +1,53 @@
+package share
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func TestEmptyFetch(t *testing.T) {
+	const maxWait = 10 * time.Millisecond
+	nothing := func(*fixture) {}
+	appendRecord := func(f *fixture) { f.append(job().Build(record.Options{})) }
+	release := func(f *fixture) { f.ack(1, 0, Release)(0) }
+	for _, test := range []struct {
+		name           string
+		before, during func(*fixture) // the fetch
+		violates       bool
+	}{
+		{"all records are locked or aborted", nothing, nothing, false},
+		{"a new record", appendRecord, nothing, true},
+		{"a record that commits meanwhile", nothing, appendRecord, false},
+		{"a record beyond the lock limit", func(f *fixture) { appendRecord(f); f.group(testKey.Group).minMaxLocks = 5 }, nothing, false},
+		{"a record after an open transaction", func(f *fixture) {
+			f.append(job().Build(record.Options{Producer: &record.Producer{ID: 8}, Transactional: true}))
+			appendRecord(f)
+		}, nothing, false},
+		{"a released record", release, nothing, true},
+		{"a released record with a backoff", func(f *fixture) { release(f); f.group(testKey.Group).everWithBackoff = true }, nothing, false},
+		{"a closed session", nothing, func(f *fixture) { f.disconnect(1) }, true},
+		{"a session that closes after its lock", func(f *fixture) { f.wait(lockDuration); f.disconnect(1) }, nothing, false},
+		{"a late response", appendRecord, func(f *fixture) { f.wait(2 * maxLateness) }, false},
+		{"a new leader", func(f *fixture) { appendRecord(f); f.failOver() }, nothing, false},
+	} {
+		f := newFixture()
+		f.fetch(1, 0, 1)
+		f.fetch(2, 1, 1)
+		f.fetch(3, 2, 1)
+		test.before(f)
+		x := f.Begin(f.node, 3, &kmsg.ShareFetchRequest{
+			GroupID: new(testKey.Group), MemberID: new("3"), ShareSessionEpoch: 1, MaxRecords: 1, MaxWaitMillis: int32(maxWait.Milliseconds()),
+		})
+		test.during(f)
+		f.wait(maxWait)
+		f.End(x, f.node, &kmsg.ShareFetchResponse{})
+		if test.violates && !strings.HasPrefix(f.violated, CheckWait) || !test.violates && f.violated != "" {
+			t.Errorf("%s: got violation %q", test.name, f.violated)
+		}
+	}
+}
