@@ -2,6 +2,7 @@ package sim
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -31,5 +32,49 @@ func TestAllClientsMeetPrincipalsQuotasAndLimits(t *testing.T) {
 		"response: {Produce MESSAGE_TOO_LARGE,OffsetCommit OFFSET_METADATA_TOO_LARGE,OffsetFetch UNSTABLE_OFFSET_COMMIT}")
 	if throttled.n == 0 {
 		t.Error("no response is throttled")
+	}
+}
+
+func TestRestartedClientsHaveOtherSettings(t *testing.T) {
+	reaches(t, "duration_ms=4000 think_us=200000 redraw=1 members=3 member_kind=2 member_session_ms=300 members_start_over=1 streams_members=3 "+
+		"txn_writers=3 txn_protocol=2 share_consumers=2", "member restarts with other settings",
+		"transactions: producer restarts with other settings", "share groups: {close a session with records,empty fetch checked}")
+}
+
+// batchKinds is a cluster.Tap that collects the kinds of batch in each Produce request that has two.
+type batchKinds struct {
+	cluster.NopObserver
+	seen [][2]string
+}
+
+func (k *batchKinds) Stepping(_ *cluster.Machine, ev broker.Event) {
+	req, _ := ev.(broker.Request)
+	if len(req.Produce) != 2 {
+		return
+	}
+	kinds := [2]string{"plain", "plain"}
+	for i, entry := range req.Produce {
+		switch {
+		case entry.Err != nil:
+			return
+		case entry.Batch.Transactional():
+			kinds[i] = "transactional"
+		case entry.Batch.ProducerID() >= 0:
+			kinds[i] = "idempotent"
+		}
+	}
+	k.seen = append(k.seen, kinds)
+}
+
+func TestRequestsMixKindsOfBatch(t *testing.T) {
+	var kinds batchKinds
+	tap := func(w *World) { w.cluster.Taps = append(w.cluster.Taps, &kinds) }
+	reachesWith(t, tap, "duration_ms=2000 think_us=200000 mixed_batches=1 keyed_topics=2 txn_writers=2", "transactions: committed")
+	for _, kind := range []string{"plain", "idempotent", "transactional"} {
+		for _, want := range [][2]string{{kind, "plain"}, {"plain", kind}} {
+			if !slices.Contains(kinds.seen, want) {
+				t.Errorf("no request has the batches %v", want)
+			}
+		}
 	}
 }

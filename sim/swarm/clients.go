@@ -23,6 +23,13 @@ type Clients struct {
 	// MembersStartOver makes group members sometimes join again while the coordinator still knows them, classic
 	// ones with another subscription: 0 or 1.
 	MembersStartOver int64
+	// Redraw makes group members, stream threads and transactional producers draw their settings again when they
+	// restart, and makes share consumers close their sessions as they do before a restart: 0 or 1.
+	Redraw int64
+	// MixedBatches makes keyed and transactional producers add a plain batch for another topic to some requests: 0 or 1.
+	MixedBatches int64
+	// TimestampSettings gives keyed topics a random message.timestamp.type and limits on timestamps: 0 or 1.
+	TimestampSettings int64
 	// Slowdown multiplies the pauses of the clients of transactions, share groups, cleanup and tiering.
 	Slowdown int64
 	// AssignmentMillis is the assignment interval of consumer, share and streams groups.
@@ -37,6 +44,9 @@ func (c *Clients) fields() []field {
 		{"shared_topics", &c.SharedTopics, 0, 1},
 		{"txn_eager", &c.EagerTransactions, 0, 1},
 		{"members_start_over", &c.MembersStartOver, 0, 1},
+		{"redraw", &c.Redraw, 0, 1},
+		{"mixed_batches", &c.MixedBatches, 0, 1},
+		{"timestamp_settings", &c.TimestampSettings, 0, 1},
 		{"assignment_ms", &c.AssignmentMillis, 0, 15_000},
 		{"slowdown", &c.Slowdown, 0, 100},
 	}
@@ -58,6 +68,9 @@ func (c *Config) drawClients(seed uint64) {
 	}
 	c.Clients.MembersStartOver = pick(kernel.Stream(seed, "swarm members start over"), 0, 1, 1, 1)
 	c.Clients.AssignmentMillis = pick(kernel.Stream(seed, "swarm assignment interval"), 0, 0, 30, 200, 1000)
+	c.Clients.Redraw = pick(kernel.Stream(seed, "swarm redraw"), 0, 1, 1, 1)
+	c.Clients.MixedBatches = pick(kernel.Stream(seed, "swarm mixed batches"), 0, 1, 1)
+	c.Clients.TimestampSettings = pick(kernel.Stream(seed, "swarm timestamp settings"), 0, 1)
 	if c.Access.Tenants > 0 {
 		c.Clients.Principals = 1
 	}

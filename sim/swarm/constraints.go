@@ -192,6 +192,9 @@ func (b *builder) constrainChoices() {
 	if b.chosen["skip_percent"] != "" && b.Search.SkipPercent > 0 && b.Scenario > NoScenario {
 		b.invalid("a scenario that is selected by name is not skipped", zero(&b.Search.SkipPercent))
 	}
+	if b.Clients.Redraw > 0 && len(b.chosenAmong([]string{"member_session_ms", "member_rebalance_ms", "txn_timeout_ms"})) > 0 {
+		b.invalid("with redraw, a client that restarts changes its timeouts", zero(&b.Clients.Redraw))
+	}
 	if b.Load.Cooperative > 0 && b.GroupProtocol() == ConsumerProtocol {
 		b.invalid("partition.assignment.strategy belongs to group.protocol=classic", zero(&b.Load.Cooperative))
 	}

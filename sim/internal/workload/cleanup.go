@@ -73,6 +73,7 @@ func (c *cleanupWorkload) newLoad() keyed.Workload {
 		Kernel: s.Kernel, Watcher: s.Check, OnTimestampLookup: c.checkLookup, OnSkippedOffsets: c.checkSkipped, WallClock: s.Clocks.Now,
 		Keys: int(s.Config.Cleanup.Keys) + 1, Replication: int(s.Config.Replication), MayReassign: s.Config.Operators > 0,
 		Timeout: s.requestTimeout() / 2, MayRecompress: s.Config.Compression > 0, Boundary: generator,
+		MayChangeTimestampType: s.Config.Clients.TimestampSettings == 1, MixedBatches: s.Config.Clients.MixedBatches == 1,
 	}
 }
 

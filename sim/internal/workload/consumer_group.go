@@ -107,6 +107,7 @@ func (g *Group) start() {
 			Cooperative:       cooperative,
 			ConsumerProtocol:  run.GroupProtocol() == swarm.ConsumerProtocol || run.GroupProtocol() == swarm.MixedProtocols && rng.IntN(2) == 0,
 			StartsOver:        run.Clients.MembersStartOver == 1,
+			Redraws:           run.Clients.Redraw == 1,
 			MixedProtocols:    run.GroupProtocol() == swarm.MixedProtocols,
 			SessionTimeout:    cluster.Millis(run.MemberSessionMillis),
 			RebalanceTimeout:  cluster.Millis(run.MemberRebalanceMillis),

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math/rand/v2"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 )
@@ -31,8 +33,30 @@ func (s *Set) addKeyedTopic(load *keyed.Workload, t keyed.Topic, needs topicNeed
 		s.makeUnsynced(topic)
 	}
 	maps.Copy(topic.Configs, t.DrawConfigs(rng))
+	if s.Config.Clients.TimestampSettings == 1 {
+		maps.Copy(topic.Configs, keyed.DrawTimestampConfigs(s.Kernel.Stream("timestamps of "+t.Name)))
+	}
 	load.LimitBatchSize(topic.Configs)
 	load.Topics = append(load.Topics, t)
 	s.CleanupTopics[t.Name] = true // the checker then keeps a model of the topic's records
 	return topic
+}
+
+// timestampLimits removes the keyed topics' limits on timestamps after the load. They would reject the records of the
+// final checks, which move the nodes' clocks.
+func timestampLimits(s *Set) hooks {
+	return hooks{verify: func() {
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		for _, t := range s.Topics() {
+			for _, name := range keyed.TimestampLimits {
+				if s.CleanupTopics[t.Name] && t.Configs[name] != "" {
+					settingTarget{SettingKey{kmsg.ConfigResourceTypeTopic, name}, t.Name}.addTo(req, "")
+				}
+			}
+		}
+		if len(req.Resources) > 0 {
+			s.command(req)
+			s.AwaitConvergence()
+		}
+	}}
 }

@@ -56,6 +56,7 @@ func shareGroups(s *Set) hooks {
 		DeadLetterTopic:  s.NewTopic(deadLetterTopic, sharegroup.TopicPartitions),
 		BreakDeadLetters: cfg.DeadLetters == flakyDeadLetters,
 		MisbehavePercent: int(cfg.MisbehavePercent),
+		ClosesSessions:   s.Config.Clients.Redraw == 1,
 		Image:            s.Check.Newest,
 		Connect:          w.connect,
 		Turns:            func(name string) *schedule.Turns { return s.schedule.ForClient(name) },

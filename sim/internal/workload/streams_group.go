@@ -37,6 +37,7 @@ func streamsGroup(s *Set) hooks {
 	w.app = streams.App{
 		Timeout: cluster.Millis(run.MemberSessionMillis), Standbys: int(run.Streams.Standbys), Internal: s.NewTopic("", 0),
 		Active: ownership.New(s.Check.Violate, clocksDrifted), Held: ownership.New(violateHeld, clocksDrifted), Count: s.Count,
+		Redraws: run.Clients.Redraw == 1,
 	}
 	return hooks{
 		settings: []metadata.Config{

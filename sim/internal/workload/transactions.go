@@ -64,6 +64,7 @@ func transactional(s *Set) hooks {
 		LatePercent:        int(cfg.LatePercent),
 		Turns:              func(name string) *schedule.Turns { return s.schedule.ForClient(name) },
 		Eager:              s.Config.Clients.EagerTransactions == 1,
+		Redraws:            s.Config.Clients.Redraw == 1,
 		HasLeader:          s.hasLeader,
 		BuildBatch:         w.buildBatch,
 		Count:              w.countEvent,
@@ -180,7 +181,7 @@ func (w *txnWorkload) producerConfig(name, id string, i int) txn.ProducerConfig 
 		w.transactionalIDs = append(w.transactionalIDs, id)
 	}
 	protocol := w.set.Config.Transactions.Protocol
-	return txn.ProducerConfig{Name: name, TransactionalID: id, Version2: protocol == 1 || protocol == 2 && i%2 == 0}
+	return txn.ProducerConfig{Name: name, TransactionalID: id, Version2: protocol == 1 || protocol == 2 && i%2 == 0, MixedProtocols: protocol == 2}
 }
 
 // prepare creates the coordinators' internal topics before the faults begin, in four runs out of five.
@@ -271,6 +272,7 @@ func (w *txnWorkload) startMembers() (members []*member.Member) {
 		Numbering:        kafka.NewPartitionNumbering(input.ID, func([16]byte) string { return txnInput }),
 		Cooperative:      s.Kernel.Stream("processors").IntN(2) == 0,
 		MixedProtocols:   run.GroupProtocol() == swarm.MixedProtocols,
+		Redraws:          run.Clients.Redraw == 1,
 		SessionTimeout:   session,
 		RebalanceTimeout: session,
 	}

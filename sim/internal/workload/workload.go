@@ -69,10 +69,11 @@ type hooks struct {
 // registry lists the workloads in the order in which their hooks are called. Add new ones at the end, because
 // workloads take client ids (from newClient) in this order, and saved plans depend on those ids.
 var registry = []func(*Set) hooks{
-	principals,  // takes no id, and creates the ACLs before the others prepare
-	reconfigure, // takes no id, and restores the settings before the others verify
-	degradation, // likewise
-	diskMoves,   // takes no id, and its moves end before the others verify
+	principals,      // takes no id, and creates the ACLs before the others prepare
+	reconfigure,     // takes no id, and restores the settings before the others verify
+	degradation,     // likewise
+	timestampLimits, // likewise
+	diskMoves,       // takes no id, and its moves end before the others verify
 	appendLog,
 	pipelinedProducers,
 	tailConsumer,

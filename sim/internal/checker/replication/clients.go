@@ -117,7 +117,27 @@ func (c *clientChecker) hasCorruptBaseOffset(p history.Partition, base record.Of
 
 // Acked checks a batch that was acknowledged at base.
 func (c *clientChecker) Acked(p history.Partition, base record.Offset, b record.Batch) {
-	c.checkObserved("acknowledged", p, base, batchIDOf(b, base))
+	c.checkObserved("acknowledged", p, base, c.acknowledgedID(p, base, b))
+}
+
+// acknowledgedID returns the id that an acknowledged batch must have in the log. The response to a duplicate may lack
+// the log append time, because snapshots of producer state omit it. An idempotent batch without one may therefore
+// be stored with any, but must be equal in all else.
+func (c *clientChecker) acknowledgedID(p history.Partition, base record.Offset, b record.Batch) batchID {
+	id, model := batchIDOf(b, base), c.partitions[c.logIDs[p]]
+	if model == nil || b.ProducerID() == record.NoProducer || b.LogAppendTime() {
+		return id
+	}
+	for _, era := range model.eras {
+		if i, ok := findEntry(era.committed, base); ok && era.committed[i].id != id {
+			stored := slices.Clone(b)
+			stored.SetLogAppendTime(era.committed[i].maxTimestamp)
+			if batchIDOf(stored, base) == era.committed[i].id {
+				return era.committed[i].id
+			}
+		}
+	}
+	return id
 }
 
 // checkCommitted checks that a batch that a client observed is committed, in the current era or an

@@ -42,7 +42,7 @@ func (c *jobChecker) JobSubmitted(nodeIndex int, j job.Job) {
 	case job.Resume:
 		c.recovery.useSalvagedLog(node.replica(j.Log))
 	case job.Append:
-		c.checkAppend(node.replica(j.Log), j)
+		c.checkAppend(node.replica(j.Log), withAppendTime(j))
 	case job.Compact:
 		c.cleanup.checkCompaction(node.replica(j.Log), j)
 	case job.Swap:
@@ -94,6 +94,19 @@ func (c *jobChecker) observeCommitsBelow(replica *replicaState, start record.Off
 		const sameEpoch = true
 		c.commits.observeHighWatermark(replica, &status, sameEpoch)
 	}
+}
+
+// withAppendTime returns a submitted append with its batches as they must be stored. Under LogAppendTime, storage
+// changes them only when it runs the job.
+func withAppendTime(j job.Append) job.Append {
+	if j.AppendTime > 0 {
+		j.Batches = slices.Clone(j.Batches)
+		for i, b := range j.Batches {
+			j.Batches[i] = slices.Clone(b)
+			j.Batches[i].SetLogAppendTime(j.AppendTime)
+		}
+	}
+	return j
 }
 
 func isData(b record.Batch) bool { return !b.Control() }

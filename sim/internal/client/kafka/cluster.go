@@ -37,6 +37,8 @@ type Cluster struct {
 	refreshing     bool                // a Metadata request is scheduled or in flight
 
 	coordinators map[kclient.CoordinatorKey]int // cached nodes
+
+	drawExtraBatch func(topic string) *ExtraBatch // see MixBatches; may be nil
 }
 
 // cachedLeader is the last known leader of a partition.
@@ -139,6 +141,7 @@ func (c *Cluster) Connected(node int) bool { return c.sessions[node].state == re
 
 // SendToNode sends a request to one node, numbered from 0.
 func (c *Cluster) SendToNode(node int, req kmsg.Request, callback Callback) {
+	req, callback = c.withExtraBatch(req, callback)
 	c.setTopicIDs(req)
 	c.sessions[node].Send(req, callback)
 }

@@ -31,6 +31,8 @@ func (w *Workload) StartAdmin(cluster *kafka.Cluster, turns *schedule.Turns, max
 			// Not snappy, whose output depends on the processor.
 			value := []string{"producer", "uncompressed", "lz4", "zstd", "gzip"}[c.Rand.IntN(5)]
 			c.setTopicConfig(target, "compression.type", value)
+		case roll == 8 && w.MayChangeTimestampType:
+			c.setTopicConfig(target, timestampTypeKey, drawTimestampType(c.Rand))
 		case roll < 5 && !target.UncleanElections:
 			c.alterSetting(target, policyIndex)
 		default:

@@ -37,7 +37,11 @@ type Workload struct {
 	MayReassign bool // the administrator may reassign partitions
 	// MayRecompress lets the admin change compression.type.
 	MayRecompress bool
-	Timeout       time.Duration // the TimeoutMillis of requests
+	// MayChangeTimestampType lets the admin change message.timestamp.type.
+	MayChangeTimestampType bool
+	// MixedBatches enables MixBatches.
+	MixedBatches bool
+	Timeout      time.Duration // the TimeoutMillis of requests
 }
 
 func (w *Workload) drawTopic(rng *rand.Rand) Topic { return w.Topics[rng.IntN(len(w.Topics))] }

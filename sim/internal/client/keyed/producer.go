@@ -10,9 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/boundary"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -30,6 +32,7 @@ type producer struct {
 // acknowledgement and retries later, when its batch may be compacted or expired.
 func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, maxPause time.Duration, idempotent bool) *Client {
 	p := &producer{idempotent: idempotent}
+	w.MixBatches(cluster)
 	return w.startClient(cluster, turns, maxPause, func(c *Client) {
 		if p.idempotent && (p.id == nil || c.Rand.IntN(100) == 0) {
 			p.initProducerID(c)
@@ -37,6 +40,39 @@ func (w *Workload) StartProducer(cluster *kafka.Cluster, turns *schedule.Turns, 
 			p.produce(c, w.drawTopic(c.Rand))
 		}
 	})
+}
+
+// MixBatches adds a plain batch for another of the topics to a third of the Produce requests on conns, if MixedBatches
+// is set. The node need not lead that topic, so one response may have a success and an error.
+func (w *Workload) MixBatches(conns *kafka.Cluster) {
+	if !w.MixedBatches {
+		return
+	}
+	c := &Client{w, &sequential.Client{Conns: conns, Rand: w.Kernel.Stream("extra batches of " + conns.Name)}} // takes no turns
+	var plain producer
+	conns.MixBatches(func(topic string) *kafka.ExtraBatch {
+		others := slices.DeleteFunc(slices.Clone(w.Topics), func(t Topic) bool { return t.Name == topic })
+		if len(others) == 0 || c.Rand.IntN(3) > 0 {
+			return nil
+		}
+		t := others[c.Rand.IntN(len(others))]
+		batch := plain.nextBatch(c, t)
+		return &kafka.ExtraBatch{
+			Topic: kafka.ProduceRequest(t.Partition(), batch, w.Timeout).Topics[0],
+			First: c.Rand.IntN(2) == 0,
+			Done:  func(got *kmsg.ProduceResponseTopicPartition) { plain.handleResult(c, t, batch, got) },
+		}
+	})
+}
+
+// ReportAcked tells the Watcher of an acknowledged batch. If the response has a log append time, the stored batch must
+// have that one.
+func (w *Workload) ReportAcked(p history.Partition, batch record.Batch, got *kmsg.ProduceResponseTopicPartition) {
+	if got.LogAppendTime >= 0 {
+		batch = slices.Clone(batch)
+		batch.SetLogAppendTime(record.Timestamp(got.LogAppendTime))
+	}
+	w.Watcher.Acked(p, record.Offset(got.BaseOffset), batch)
 }
 
 func (p *producer) initProducerID(c *Client) {
@@ -81,17 +117,20 @@ func (p *producer) nextBatch(c *Client, t Topic) record.Batch {
 func (p *producer) produce(c *Client, t Topic) {
 	batch := p.nextBatch(c, t)
 	resp := c.sendToLeader("produce to", t.Partition(), kafka.ProduceRequest(t.Partition(), batch, c.Timeout))
-	if resp == nil {
-		return
+	if resp != nil {
+		p.handleResult(c, t, batch, kafka.ProducedPartition(resp))
 	}
-	got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+}
+
+// handleResult checks the result for a batch, and decides whether to send the batch again.
+func (p *producer) handleResult(c *Client, t Topic, batch record.Batch, got *kmsg.ProduceResponseTopicPartition) {
 	tooLarge := len(batch) > boundary.MaxBatchBytes
 	if tooLarge && got.ErrorCode == 0 || !tooLarge && got.ErrorCode == kafka.CodeMessageTooLarge {
 		c.Conns.Violate(fmt.Sprintf("Produce misapplies max.message.bytes: code %d for %d bytes", got.ErrorCode, len(batch)))
 	}
 	switch got.ErrorCode {
 	case 0:
-		c.Watcher.Acked(t.Partition(), record.Offset(got.BaseOffset), batch)
+		c.ReportAcked(t.Partition(), batch, got)
 		if c.Rand.IntN(10) > 0 { // otherwise ignore the acknowledgement and retry later
 			delete(p.unacked, t)
 		}
@@ -99,6 +138,8 @@ func (p *producer) produce(c *Client, t Topic) {
 		// The producer's sequences are always correct, so this is a violation unless the Watcher knows
 		// of a reason why the broker lost them. The producer continues with a new id.
 		c.Watcher.Refused(t.Partition(), kerr.TypedErrorForCode(got.ErrorCode).Message)
+		p.id = nil
+	case kerr.InvalidTimestamp.Code: // a retry would fail too, so the sequence cannot continue
 		p.id = nil
 	}
 }

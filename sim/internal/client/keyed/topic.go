@@ -67,6 +67,27 @@ func (t Topic) DrawConfigs(rng *rand.Rand) map[string]string {
 	return configs
 }
 
+const timestampTypeKey = "message.timestamp.type"
+
+// TimestampLimits are the settings that reject records for their timestamps.
+var TimestampLimits = []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"}
+
+func drawTimestampType(rng *rand.Rand) string {
+	return []string{"CreateTime", "LogAppendTime"}[rng.IntN(2)]
+}
+
+// DrawTimestampConfigs draws a new topic's timestamp type, and each limit for a third of the topics. The limits reject
+// boundary values and late retries.
+func DrawTimestampConfigs(rng *rand.Rand) map[string]string {
+	configs := map[string]string{timestampTypeKey: drawTimestampType(rng)}
+	for _, name := range TimestampLimits {
+		if rng.IntN(3) == 0 {
+			configs[name] = "900"
+		}
+	}
+	return configs
+}
+
 // LimitBatchSize adds max.message.bytes to the settings of a new topic if the run uses boundary values, with which the
 // producers test that limit.
 func (w *Workload) LimitBatchSize(configs map[string]string) {

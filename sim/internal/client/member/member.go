@@ -37,7 +37,8 @@ type Member struct {
 	rebalanceCluster *kafka.Cluster
 	turns            *schedule.Turns
 	rng              *rand.Rand // random stream of the current turn (scheduled action)
-	cfg              Config
+	cfg              Config     // of the current process
+	initial          Config     // of the first process
 	checker          *ownership.Checker
 
 	number                 int // distinguishes the members of a run
@@ -62,7 +63,8 @@ type Member struct {
 	isLeader          bool            // it is the leader of this classic generation
 	plannedPartitions int             // the number of partitions in groupAssignment
 	positions         map[int32]int64 // the next offset to fetch, by partition
-	fetcher           *kafka.Fetcher  // if it keeps fetch sessions
+	usesFetchSessions bool
+	fetcher           *kafka.Fetcher  // nil unless usesFetchSessions
 	committed         map[int32]int64 // acknowledged commits of this process
 	subscription      Subscription
 	rack              *string // or nil
@@ -89,6 +91,7 @@ type Config struct {
 	SharesInstanceID  bool                      // another process has the same instance id
 	MixedProtocols    bool                      // the group has members of both protocols
 	StartsOver        bool                      // sometimes joins again while it is a member; see startOver
+	Redraws           bool                      // until StopMisbehaving, each restart changes its settings; see redrawSettings
 	SessionTimeout    time.Duration
 	RebalanceTimeout  time.Duration
 	HeartbeatInterval time.Duration // the interval that a KIP-848 coordinator must announce; zero for any
@@ -115,28 +118,18 @@ func New(k *kernel.Kernel, cluster, rebalanceCluster *kafka.Cluster, turns *sche
 	checker *ownership.Checker) *Member {
 	m := &Member{
 		k: k, cluster: cluster, rebalanceCluster: rebalanceCluster, turns: turns, rng: turns.Random(),
-		cfg: cfg, checker: checker, number: number, Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic),
+		cfg: cfg, initial: cfg, checker: checker, number: number, Done: map[string]int64{}, subscription: Subscribe("", cfg.Topic),
 	}
 	cluster.FailFast()
 	rebalanceCluster.FailFast()
 	if cluster.Nodes() > 1 {
 		cluster.LookUpLeader(history.Partition{Topic: cfg.Topic})
 	}
-	// Static members and half of the others have a rack and a preferred assignor. The rack is an arbitrary
-	// string: the instance id or the client's name.
-	rng := k.Stream("member says", uint64(number))
-	if cfg.InstanceID != "" {
-		m.rack = &m.cfg.InstanceID
-		m.assignor = drawAssignor(rng)
-	} else if rng.IntN(2) == 0 {
-		m.rack = &cluster.Name
-		m.assignor = drawAssignor(rng)
-	}
+	m.drawPreferences(k.Stream("member says", uint64(number)), "")
+	m.usesFetchSessions = drawUsesFetchSessions(k.Stream("member fetches", uint64(number)))
 	m.scheduleTurn(kernel.Between(m.rng, 0, cfg.SessionTimeout))
 	return m
 }
-
-func drawAssignor(rng *rand.Rand) string { return [...]string{"uniform", "range"}[rng.IntN(2)] }
 
 // count counts an action in Done and adds it to the trace.
 func (m *Member) count(action string) {
@@ -185,6 +178,9 @@ func (m *Member) Happen(_ kernel.EventType, requestID uint64) {
 
 // startProcess starts a process.
 func (m *Member) startProcess() {
+	if m.cfg.Redraws && m.incarnation > 0 && !m.wellBehaved {
+		m.redrawSettings()
+	}
 	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.InstanceID, Twin: m.cfg.SharesInstanceID, Mixed: m.cfg.MixedProtocols}
 	m.newMemberID()
 	m.awaitingResponseSince = m.k.Now()
@@ -196,8 +192,8 @@ func (m *Member) startProcess() {
 	m.generation = -1
 	m.drawSubscription()
 	m.state = memberJoining
-	// Two in three members use fetch sessions. The draw is the same for every process of a member.
-	if m.k.Stream("member fetches", uint64(m.number)).IntN(3) > 0 {
+	m.fetcher = nil
+	if m.usesFetchSessions {
 		m.fetcher = kafka.NewFetcher(m.cluster, m.cfg.Topic)
 	}
 	m.join()

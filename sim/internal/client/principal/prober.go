@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // A Prober sends copies of other clients' requests under principals that lack one required permission or may not
-// use the named resource. The node must deny each. The Prober tries each combination of API, version and
-// principal until it has a response, and rarely after that.
+// use the named resource. The node must deny each. The Prober tries each combination of API, version,
+// principal and order of batches until it has a response, and rarely after that.
 type Prober struct {
 	conns   *kafka.Cluster
 	rng     *rand.Rand
@@ -25,11 +26,30 @@ type Prober struct {
 	busy    []bool // by node: a probe is in flight
 }
 
-// probe is a combination of API, version and principal that the Prober tries.
+// probe is a combination that the Prober tries.
 type probe struct {
 	api       kmsg.Key
 	version   int16
 	principal string
+	// transactional has a bit for each batch of a Produce request, in order, which is set if the batch is transactional.
+	transactional uint64
+}
+
+func transactionalBatches(req kmsg.Request) (bits uint64) {
+	produce, ok := req.(*kmsg.ProduceRequest)
+	if !ok {
+		return 0
+	}
+	position := 0
+	for _, t := range produce.Topics {
+		for _, p := range t.Partitions {
+			if record.Batch(p.Records).Transactional() {
+				bits |= 1 << position
+			}
+			position++
+		}
+	}
+	return bits
 }
 
 // repeatOneIn is how rarely a request is probed although its combination has been denied before.
@@ -52,7 +72,7 @@ func (p *Prober) Observe(node int, req kmsg.Request) {
 	if len(principals) == 0 {
 		return
 	}
-	attempt := probe{kind.api, req.GetVersion(), principals[p.rng.IntN(len(principals))]}
+	attempt := probe{kind.api, req.GetVersion(), principals[p.rng.IntN(len(principals))], transactionalBatches(req)}
 	if p.denied[attempt] && p.rng.IntN(repeatOneIn) > 0 {
 		return
 	}

@@ -47,12 +47,30 @@ func (c *consumer) consume(wanted []storage.LogID) {
 		c.fetch(node, byNode[node], nil)
 		return
 	}
+	if c.ClosesSessions && !c.acceptsAll && len(s.held) > 0 && c.Rand.IntN(8) == 0 {
+		c.closeSession(node)
+		return
+	}
 	acks := c.drawAcknowledgements(s)
 	if len(acks) > 0 && c.Rand.IntN(3) == 0 {
 		c.acknowledge(node, s.epoch, acks)
 	} else {
 		c.fetch(node, byNode[node], acks)
 	}
+}
+
+// closeSession closes the session with a node by either API, and gives up its records.
+func (c *consumer) closeSession(node int) {
+	c.Count("close a session with records")
+	s := &c.sessions[node]
+	s.held = nil
+	if c.Rand.IntN(2) == 0 {
+		c.acknowledge(node, share.CloseSession, nil)
+		return
+	}
+	c.Describe(fmt.Sprintf("close the session with n%d by a share fetch", node+1))
+	resp, _ := c.SendToNode(node, &kmsg.ShareFetchRequest{GroupID: &c.group.ID, MemberID: new(c.memberID), ShareSessionEpoch: share.CloseSession})
+	c.abandonSession(s, resp == nil)
 }
 
 // groupByLeader returns the partitions of each node, and looks up one unknown leader. A partition of a deleted topic

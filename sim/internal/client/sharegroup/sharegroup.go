@@ -43,6 +43,8 @@ type Workload struct {
 	BreakDeadLetters bool
 	// MisbehavePercent is the share of a consumer's turns in which it misbehaves.
 	MisbehavePercent int
+	// ClosesSessions makes consumers often close a session in which they hold records, as they do before a restart.
+	ClosesSessions bool
 
 	// Image returns the newest metadata. It gives the clients the names of topic ids.
 	Image func() metadata.Image

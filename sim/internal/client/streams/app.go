@@ -32,6 +32,8 @@ type App struct {
 	// Timeout is the session timeout and the rebalance timeout.
 	Timeout  time.Duration
 	Standbys int // standby replicas of each stateful task
+	// Redraws gives each restarted member another endpoint and rebalance timeout. That is never below Timeout.
+	Redraws bool
 	// Internal has the replication factor and the configs of the internal topics.
 	Internal kafka.NewTopic
 	// Active checks that no task is active on two members, by treating tasks as partitions. Held checks that no two
@@ -138,7 +140,7 @@ func (a *App) Unsettled() string {
 		n := len(m.owned.atLeast(active))
 		fewest, most = min(fewest, n), max(most, n)
 		processes[m.process()] = true
-		endpoints[m.port()] = m.owned
+		endpoints[m.port] = m.owned
 	}
 	for number, count := range holders {
 		standbys := 0

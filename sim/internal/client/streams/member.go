@@ -25,9 +25,11 @@ type Member struct {
 	client *sequential.Client
 	number int
 
-	restarts int
-	id       string
-	epoch    int32 // 0 until it has joined
+	restarts         int
+	id               string
+	port             uint16 // of its endpoint
+	rebalanceTimeout time.Duration
+	epoch            int32 // 0 until it has joined
 	// assigned is the coordinator's last assignment, and owned the one that the member runs. They differ while it
 	// is slow to revoke.
 	assigned, owned assignment
@@ -63,8 +65,6 @@ func (a *App) AddMember(k *kernel.Kernel, conns *kafka.Cluster, turns *schedule.
 
 // process returns the member's process id. Each process has two threads.
 func (m *Member) process() string { return fmt.Sprint("process-", m.number/2) }
-
-func (m *Member) port() uint16 { return uint16(8000 + m.number) }
 
 // instance returns the instance id of the third member, which is static, and "" for the others.
 func (m *Member) instance() string {
@@ -104,6 +104,12 @@ func (m *Member) restart() {
 	m.id = fmt.Sprintf("thread-%d-%d", m.number, m.restarts)
 	m.epoch, m.endpointEpoch = 0, 0
 	m.assigned, m.owned, m.endpoints = assignment{}, assignment{}, nil
+	m.port, m.rebalanceTimeout = uint16(8000+m.number), m.app.Timeout
+	if m.app.Redraws {
+		rng := m.k.Stream("thread settings", uint64(m.number), uint64(m.restarts))
+		m.port += uint16(1000 * rng.IntN(3))
+		m.rebalanceTimeout += kernel.Between(rng, 0, m.app.Timeout/2)
+	}
 }
 
 func (m *Member) takeTurn() {
@@ -184,8 +190,8 @@ func (m *Member) heartbeat() {
 	req := m.newHeartbeat(m.epoch)
 	if m.epoch == 0 {
 		req.Topology, req.ProcessID = m.app.topology(), new(m.process())
-		req.RebalanceTimeoutMillis = int32(m.app.Timeout.Milliseconds())
-		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process(), Port: m.port()}
+		req.RebalanceTimeoutMillis = int32(m.rebalanceTimeout.Milliseconds())
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: m.process(), Port: m.port}
 	}
 	if m.epoch == 0 || m.mustReport {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = m.owned.list(active), m.owned.list(standby), []kmsg.TaskIDs{}

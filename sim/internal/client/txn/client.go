@@ -51,6 +51,8 @@ type Workload struct {
 	LatePercent int
 	// Eager makes producers slow down less, and prefer partitions that have a leader.
 	Eager bool
+	// Redraws makes a producer draw its settings again after a crash.
+	Redraws bool
 	// HasLeader reports whether a partition has a leader.
 	HasLeader func(history.Partition) bool
 	// BuildBatch builds a producer's batch.

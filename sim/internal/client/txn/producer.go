@@ -23,6 +23,8 @@ type ProducerConfig struct {
 	Name, TransactionalID string
 	// Version2 selects transaction version 2 (KIP-890) instead of the classic protocol.
 	Version2 bool
+	// MixedProtocols lets Workload.Redraws change Version2.
+	MixedProtocols bool
 }
 
 // producer is a transactional producer.
@@ -42,16 +44,23 @@ type producer struct {
 	mustBump  bool                                  // the epoch is unusable after an error (KIP-360)
 	sequences map[history.Partition]record.Sequence // the next sequence in the current epoch
 	commits   int
+	crashes   uint64
 }
 
 func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *producer {
 	p := &producer{Client: w.newClient(cfg.Name, maxPause), ProducerConfig: cfg, timeout: w.TransactionTimeout}
 	p.late = sequential.New(w.Connect(), w.Turns(cfg.Name), 0)
-	// The request versions select the transaction protocol. InitProducerId 3 is the first that can bump an
-	// epoch (KIP-360), and TxnOffsetCommit 3 the first with a group generation (KIP-447).
+	w.MixBatches(p.Conns)
+	p.requireVersions()
+	return p
+}
+
+// requireVersions sets the request versions, which select the transaction protocol. InitProducerId 3 is the first that
+// can bump an epoch (KIP-360), and TxnOffsetCommit 3 the first with a group generation (KIP-447).
+func (p *producer) requireVersions() {
 	for _, conns := range []*kafka.Cluster{p.Conns, p.late.Conns} {
 		conns.Require(kmsg.InitProducerID, 3, 5)
-		if cfg.Version2 {
+		if p.Version2 {
 			conns.Require(kmsg.Produce, 12, 13)
 			conns.Require(kmsg.TxnOffsetCommit, 5, 6)
 			conns.Require(kmsg.EndTxn, 5, 5)
@@ -63,7 +72,6 @@ func (w *Workload) newProducer(cfg ProducerConfig, maxPause time.Duration) *prod
 			conns.Require(kmsg.EndTxn, 0, 4)
 		}
 	}
-	return p
 }
 
 func (p *producer) coordinator() kclient.CoordinatorKey {
@@ -79,7 +87,7 @@ func (p *producer) misbehaves(percent int) bool {
 var allowedFatalErrors = []*kerr.Error{
 	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState, kerr.TransactionAbortable,
 	kerr.OutOfOrderSequenceNumber, kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.StaleMemberEpoch, kerr.GroupIDNotFound,
-	kerr.InvalidTimestamp, // from a leader whose wall clock is behind
+	kerr.InvalidTimestamp, // from a leader whose wall clock is behind, or from a topic's limits
 }
 
 // send sends a request with retries, and reports an error code that a correct producer must never get.
@@ -169,4 +177,20 @@ func (p *producer) crash() {
 	p.grant = nil
 	maxDowntime := (60 * time.Millisecond) << p.Rand.IntN(6)
 	p.sleepUpTo(maxDowntime)
+	p.crashes++
+	if p.Redraws && !p.wellBehaved {
+		p.redrawSettings()
+	}
+}
+
+// redrawSettings gives the next process another timeout, and possibly the other protocol.
+func (p *producer) redrawSettings() {
+	rng := p.Kernel.Stream("settings of "+p.Name, p.crashes)
+	p.timeout = kernel.Between(rng, p.TransactionTimeout, 2*p.TransactionTimeout)
+	// A late request gets its version when it is sent, and must keep the protocol of its transaction.
+	if p.MixedProtocols && p.lateRequests == 0 {
+		p.Version2 = rng.IntN(2) == 0
+		p.requireVersions()
+	}
+	p.Count("producer restarts with other settings")
 }

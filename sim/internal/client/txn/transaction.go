@@ -122,9 +122,9 @@ func (t *transaction) produce(p history.Partition, records int) *transactions.Wr
 		t.mustBump = t.mustBump || code != 0
 		switch {
 		case code == 0:
-			base := record.Offset(resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].BaseOffset)
-			t.Watcher.Acked(p, base, batch)
-			acknowledged(base)
+			got := kafka.ProducedPartition(resp)
+			t.ReportAcked(p, batch, got)
+			acknowledged(record.Offset(got.BaseOffset))
 		case code == kafka.CodeOutOfOrderSequence && p.Topic == t.Inputs[0].Topic:
 			// The sequences are correct, so the broker has lost the producer's state. That is reported only
 			// for the input topic, since retention may legitimately remove the state elsewhere.
