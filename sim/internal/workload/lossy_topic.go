@@ -216,9 +216,10 @@ func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
 	topic, _ := image.TopicByID(p.Topic)
 	// A scenario counts what is readable in the end, and a diverged replica may keep the ISR below its minimum.
 	hadOldCopy := s.Scenario != nil && s.Exempt.Holds(exempt.Partition(cluster.PartitionName(image, p)), exempt.LastCopyLost)
-	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic || hadOldCopy
-	usesQuorum := s.Check.Host.TopicConfig(m.Index, p.Topic).QuorumCommit &&
-		len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
+	config := s.Check.Host.TopicConfig(m.Index, p.Topic)
+	isUnsyncedKeyed := s.Config.Cleanup.Unsynced > 0 && config.PageCache
+	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic || isUnsyncedKeyed || hadOldCopy
+	usesQuorum := config.QuorumCommit && len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
 	knowsHighWatermark := s.Check.KnowsHighWatermark(m.Index, storage.LogID{Topic: p.Topic, Partition: p.Index})
 	return (knowsHighWatermark || usesQuorum && image.FeatureLevel() >= metadata.LevelClusterDefaults) &&
 		!mayLoseCommitted && !m.Corrupted && !slices.Contains(p.Adding, m.NodeID())
