@@ -22,7 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// fixture is a cluster of two nodes, of which the first leads a partition and has committed one record.
+// fixture is a cluster, normally of two nodes, whose first node leads a partition and has committed one record.
 type fixture struct {
 	*Checker
 	leader *replicaState
@@ -34,8 +34,10 @@ func batchAt(base record.Offset, value string) record.Batch {
 	return b
 }
 
-func newFixture(id storage.LogID, p history.Partition) fixture {
-	f := fixture{Checker: New(2)}
+func newFixture(id storage.LogID, p history.Partition) fixture { return newFixtureOf(2, id, p) }
+
+func newFixtureOf(nodes int, id storage.LogID, p history.Partition) fixture {
+	f := fixture{Checker: New(nodes)}
 	f.Host.Level = func(int) metadata.FeatureLevel { return metadata.LevelCleanup }
 	f.Host.TopicConfig = func(int, metadata.TopicID) metadata.TopicConfig { return metadata.TopicConfig{} }
 	f.Host.ReadObject = func(string) ([]byte, bool) { return nil, false }

@@ -125,7 +125,7 @@ func (c *commitChecker) advanceCommitted(replica *replicaState) {
 	}
 	if highWatermark >= era.highWatermark {
 		// The replica has all committed records, so any earlier loss is made up.
-		replica.loss.tailLost, replica.loss.mayLackCommitted = false, false
+		replica.loss.tailLost, replica.loss.tailUnknown, replica.loss.mayLackCommitted = false, false, false
 	}
 	if highWatermark <= era.highWatermark {
 		return

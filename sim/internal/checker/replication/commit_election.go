@@ -35,7 +35,7 @@ func (c *commitChecker) checkElection(id storage.LogID, old, p *metadata.Partiti
 	}
 	lostTail := func(member metadata.NodeID) bool { return c.nodes[member-1].replica(id).loss.tailLost }
 	c.addEra(id, &era{
-		firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p),
+		firstEpoch: p.LeaderEpoch, electedLeader: p.Leader, alternatives: c.cleanCandidates(old, p), replicas: slices.Concat(old.Replicas, p.Replicas),
 		quorumLostTail: comparesLogs(old, p) && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR, old.LastKnownELR), lostTail),
 	})
 	*c.stats.unclean++
@@ -143,7 +143,7 @@ func (c *commitChecker) beginEra(model *partitionModel, i int, leader *replicaSt
 	*c.stats.forgone++
 	isIntact := func(node metadata.NodeID) bool { return !c.excusesFaultyDisk(node) }
 	// An old copy may win or lose the comparison of unsynced logs. The model sees no lost tail while a log awaits its journal.
-	hasOldCopy := c.documentedLossAllowed && slices.ContainsFunc(c.nodes, func(n *nodeState) bool { return n.altered })
+	hasOldCopy := c.documentedLossAllowed && slices.ContainsFunc(newEra.replicas, c.isAltered)
 	hasUnseenLoss := leader.loss.tailUnknown
 	isExplained := leader.loss.tailLost || newEra.quorumLostTail || hasOldCopy || hasUnseenLoss
 	if !isExplained || slices.ContainsFunc(newEra.alternatives, isIntact) {

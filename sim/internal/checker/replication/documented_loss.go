@@ -16,12 +16,13 @@ func (c *clusterModel) AllowDocumentedLoss(isSilent func(metadata.NodeID) bool) 
 	c.documentedLossAllowed, c.isSilent = true, isSilent
 }
 
+func (c *clusterModel) isAltered(node metadata.NodeID) bool { return c.nodes[node-1].altered }
+
 // permitsLoss reports whether a seemingly clean election loses committed records, and may. One of the replicas must have
 // been altered. Either the settings trust a single replica, or the recovery wait has expired and no running replica has
 // more of the committed records than the leader.
 func (c *commitChecker) permitsLoss(name history.Partition, old, p *metadata.Partition) bool {
-	isAltered := func(node metadata.NodeID) bool { return c.nodes[node-1].altered }
-	if !c.documentedLossAllowed || p.Leader == metadata.NoNode || !slices.ContainsFunc(p.Replicas, isAltered) {
+	if !c.documentedLossAllowed || p.Leader == metadata.NoNode || !slices.ContainsFunc(p.Replicas, c.isAltered) {
 		return false
 	}
 	isLost, holders := c.firstLoss(p)

@@ -79,6 +79,7 @@ type era struct {
 	electedLeader    metadata.NodeID    // the leader that it chose
 	begun            bool               // a node has acted as leader in this era; always true of the first
 	alternatives     []metadata.NodeID  // ISR and ELR members that could have been elected without loss
+	replicas         []metadata.NodeID  // the partition's replicas before and after an unclean election; may repeat
 	leaderWasAltered bool               // the election looked clean, but the leader's files were altered
 	quorumLostTail   bool               // under quorum commit, a power cut had taken a member's tail, so the leader may merely have trailed
 	// highWatermark is the highest that any replica has had in this era.

@@ -87,6 +87,7 @@ type lossState struct {
 	salvaged      *storage.RecoveredLog
 	mayBeRestored bool
 	// tailUnknown says that the log has awaited its journal after a power loss, so the model never saw what that took.
+	// Like tailLost, it ends once the replica has all committed records again.
 	tailUnknown bool
 }
 
