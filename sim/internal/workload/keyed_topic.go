@@ -42,21 +42,19 @@ func (s *Set) addKeyedTopic(load *keyed.Workload, t keyed.Topic, needs topicNeed
 	return topic
 }
 
-// timestampLimits removes the keyed topics' limits on timestamps after the load. They would reject the records of the
+// removeTimestampLimits removes the keyed topics' limits on timestamps after the load. They would reject the records of the
 // final checks, which move the nodes' clocks.
-func timestampLimits(s *Set) hooks {
-	return hooks{verify: func() {
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		for _, t := range s.Topics() {
-			for _, name := range keyed.TimestampLimits {
-				if s.CleanupTopics[t.Name] && t.Configs[name] != "" {
-					settingTarget{SettingKey{kmsg.ConfigResourceTypeTopic, name}, t.Name}.addTo(req, "")
-				}
+func (s *Set) removeTimestampLimits() {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	for _, t := range s.Topics() {
+		for _, name := range keyed.TimestampLimits {
+			if s.CleanupTopics[t.Name] && t.Configs[name] != "" {
+				settingTarget{SettingKey{kmsg.ConfigResourceTypeTopic, name}, t.Name}.addTo(req, "")
 			}
 		}
-		if len(req.Resources) > 0 {
-			s.command(req)
-			s.AwaitConvergence()
-		}
-	}}
+	}
+	if len(req.Resources) > 0 {
+		s.command(req)
+		s.AwaitConvergence()
+	}
 }

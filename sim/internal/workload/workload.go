@@ -66,14 +66,28 @@ type hooks struct {
 	close func()
 }
 
+// thenVerify adds a step to a workload's verify hook. The step runs even if the workload does not.
+func thenVerify(workload func(*Set) hooks, step func(*Set)) func(*Set) hooks {
+	return func(s *Set) hooks {
+		h := workload(s)
+		own := h.verify
+		h.verify = func() {
+			if own != nil {
+				own()
+			}
+			step(s)
+		}
+		return h
+	}
+}
+
 // registry lists the workloads in the order in which their hooks are called. Add new ones at the end, because
 // workloads take client ids (from newClient) in this order, and saved plans depend on those ids.
 var registry = []func(*Set) hooks{
-	principals,      // takes no id, and creates the ACLs before the others prepare
-	reconfigure,     // takes no id, and restores the settings before the others verify
-	degradation,     // likewise
-	timestampLimits, // likewise
-	diskMoves,       // takes no id, and its moves end before the others verify
+	principals,  // takes no id, and creates the ACLs before the others prepare
+	reconfigure, // takes no id, and restores the settings before the others verify
+	thenVerify(degradation, (*Set).removeTimestampLimits), // likewise
+	diskMoves, // takes no id, and its moves end before the others verify
 	appendLog,
 	pipelinedProducers,
 	tailConsumer,
