@@ -218,8 +218,8 @@ func TestProgramMayRebalanceByHabit(t *testing.T) {
 			return m.observe()
 		}
 		c.Calibrate(t.Context())
-		if _, err := c.Await(t.Context()); err != nil {
-			t.Fatalf("%+v, rebalancing every %v: %v", h, period, err)
+		if unchecked, err := c.Await(t.Context()); unchecked != "" || err != nil {
+			t.Fatalf("%+v, rebalancing every %v: got %q, %v", h, period, unchecked, err)
 		}
 	})
 }
