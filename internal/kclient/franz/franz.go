@@ -24,6 +24,12 @@ func New(ctx context.Context, client *kgo.Client) *kclient.Client {
 	return &kclient.Client{Runtime: NewRuntime(ctx), Transport: Transport{Context: ctx, Client: client}}
 }
 
+// CloseOnCancel closes a client when ctx ends. A client that has ctx as its kgo.WithContext needs this: it stops sending
+// then, but fails its buffered records only on Close, so that ProduceSync may never return.
+func CloseOnCancel(ctx context.Context, client *kgo.Client) {
+	context.AfterFunc(ctx, client.Close)
+}
+
 // Transport implements kclient.Transport. franz-go itself routes and retries a request to kclient.AnyNode, so that of
 // a group reaches the coordinator that it has cached.
 type Transport struct {

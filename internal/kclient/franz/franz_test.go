@@ -65,3 +65,27 @@ func TestRetryKeepsTheCauseOfATimeout(t *testing.T) {
 		t.Errorf("%v after %d attempts", err, attempts)
 	}
 }
+
+// Whether franz-go strands a record is a race, so the test has many rounds.
+func TestCloseOnCancelFailsBufferedRecords(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.SeedTopics(1, "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	for range 50 {
+		ctx, cancel := context.WithCancel(t.Context())
+		client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		CloseOnCancel(ctx, client)
+		if err := client.ProduceSync(ctx, &kgo.Record{}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		go cancel()
+		for client.ProduceSync(ctx, &kgo.Record{}).FirstErr() == nil { // hangs if the record is stranded
+		}
+		client.Close()
+	}
+}

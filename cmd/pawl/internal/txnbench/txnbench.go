@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -77,8 +79,13 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 }
 
 func (c Config) newProducer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
-	return c.Connect(ctx, append(opts, kgo.WithContext(ctx), kgo.DefaultProduceTopic(c.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client, err := c.Connect(ctx, append(opts, kgo.WithContext(ctx), kgo.DefaultProduceTopic(c.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1))...)
+	if err != nil {
+		return nil, err
+	}
+	franz.CloseOnCancel(ctx, client)
+	return client, nil
 }
 
 func (c Config) transactionalID(i int) kgo.Opt {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -77,6 +78,7 @@ func (p *pipeline) process(ctx context.Context) {
 		panic(err)
 	}
 	defer session.Close()
+	franz.CloseOnCancel(ctx, session.Client())
 	for round := 1; ctx.Err() == nil; round++ {
 		var outputs []*kgo.Record
 		for _, r := range session.PollRecords(ctx, 10).Records() {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -42,6 +43,7 @@ func (c *txnCopier) run(ctx context.Context, id string) {
 			c.t.Error(err)
 			return
 		}
+		franz.CloseOnCancel(c.t.Context(), session.Client())
 		if c.copy(ctx, session) == nil {
 			if life%2 == 0 {
 				c.commitAfterLeaving(ctx, session, id)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -163,6 +164,7 @@ func initProducer(t *testing.T, opts []kgo.Opt) *kgo.Client {
 			t.Error(err)
 			break
 		}
+		franz.CloseOnCancel(t.Context(), client)
 		if _, _, err := client.ProducerID(t.Context()); err == nil {
 			return client
 		}

@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
-// Client returns a client that is closed when the test ends. By default it
+// Client returns a client that is closed when the test or its context ends. By default it
 // produces uncompressed records to the partitions that they name.
 func (c *Cluster) Client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
@@ -31,6 +32,7 @@ func (c *Cluster) Client(opts ...kgo.Opt) *kgo.Client {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	franz.CloseOnCancel(client.OptValue(kgo.WithContext).(context.Context), client)
 	c.t.Cleanup(client.Close)
 	return client
 }
