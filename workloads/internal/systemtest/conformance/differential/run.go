@@ -126,7 +126,8 @@ func (r *run) prepare() error {
 	return nil
 }
 
-// runSuite runs sequences with consecutive seeds until they have compared the given number of requests.
+// runSuite runs sequences until they have compared the given number of requests. Each worker has its own seeds and its
+// own share of the requests, so that the speed of the workers does not decide which sequences run.
 func (r *run) runSuite(suite Suite, requests int) {
 	workers := min(concurrentSequences, 1+requests/requestsPerWorker)
 	if suite.Serial || r.Trace != nil {
@@ -135,11 +136,13 @@ func (r *run) runSuite(suite Suite, requests int) {
 	var started, compared atomic.Int64
 	var wg sync.WaitGroup
 	start := time.Now()
-	for range workers {
+	for worker := range workers {
 		wg.Go(func() {
-			for compared.Load() < int64(requests) && r.report.errorCount() < maxErrors {
-				seed := r.Seed*seedsPerRun + uint64(started.Add(1))
+			seed := r.Seed*seedsPerRun + uint64(1+worker)
+			for own := 0; own*workers < requests && r.report.errorCount() < maxErrors; seed += uint64(workers) {
+				started.Add(1)
 				count := r.runSequence(suite, seed)
+				own += count
 				compared.Add(int64(count))
 			}
 		})
