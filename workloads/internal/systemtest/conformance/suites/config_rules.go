@@ -53,6 +53,9 @@ func configRules() []d.Rule {
 		markRare(configAlterRules("zero-retention", "INVALID_REQUEST", accepted, func(kind kmsg.ConfigResourceType, key, value string) bool {
 			return kind == configBroker && key == "log.retention.ms" && value == "0"
 		})),
+		markRare(configAlterRules("tiering-unknown-topic", "INVALID_CONFIG", "UNKNOWN_TOPIC_OR_PARTITION", func(_ kmsg.ConfigResourceType, key, _ string) bool {
+			return key == "remote.storage.enable"
+		})),
 		markRare([]d.Rule{
 			{Name: "other-broker", Field: "AlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
 			{Name: "other-broker", Field: "IncrementalAlterConfigs.Resources.ErrorCode", Kafka: "INVALID_REQUEST", Pawl: "BROKER_ID_NOT_REGISTERED"},
