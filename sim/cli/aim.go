@@ -57,7 +57,7 @@ func aimCommand() *cobra.Command {
 	f.Uint64Var(&s.seed, "seed", 1, "first seed")
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.StringVar(&s.gapsFile, "out", "bin/_change/unreached.txt", "file for the list of all unreached code")
-	f.StringVar(&s.acceptedFile, "accepted", "", "fail on an unreached decision unless this file lists its function")
+	f.StringVar(&s.acceptedFile, "accepted", "", "fail on an unreached decision that blocks a release, unless this file lists its function")
 	return cmd
 }
 
@@ -165,15 +165,17 @@ func (s *changeSweep) print(w io.Writer, ran string, accepted change.Accepted) e
 		return err
 	}
 	decisions := slices.DeleteFunc(s.change.UnreachedDecisions(), accepted.Has)
-	decisions.Write(w)
+	blocking, others := decisions.Split()
+	writeDecisions(w, "replication, elections, the quorum and storage recovery", blocking)
+	writeDecisions(w, "other code", others)
 	fmt.Fprintf(w, "%s\n%s lists all unreached code\n", ran, s.gapsFile)
 	count := fmt.Sprintf("unreached decisions: %d", len(decisions))
 	if accepted != nil {
-		count += " outside " + s.acceptedFile
+		count += fmt.Sprintf(" outside %s, of which %d block a release", s.acceptedFile, len(blocking))
 	}
 	switch {
-	case accepted != nil && len(decisions) > 0:
-		fmt.Fprintf(w, "untested: make a generator reach each decision above, or list its function; %s\n", count)
+	case accepted != nil && len(blocking) > 0:
+		fmt.Fprintf(w, "untested: make a generator reach each decision in the first list, or list its function; %s\n", count)
 	case accepted == nil && reached == 0:
 		fmt.Fprintf(w, "untested: no run failed, but none is known to have executed the change; %s\n", count)
 	default:
@@ -182,4 +184,11 @@ func (s *changeSweep) print(w io.Writer, ran string, accepted change.Accepted) e
 		return nil
 	}
 	return errRunFailed
+}
+
+func writeDecisions(w io.Writer, area string, decisions change.Decisions) {
+	if len(decisions) > 0 {
+		fmt.Fprintf(w, "Unreached decisions in %s:\n", area)
+		decisions.Write(w)
+	}
 }

@@ -10,15 +10,16 @@ import (
 
 // The test binary has no counters, so no run reaches a point.
 func TestUnreachedChange(t *testing.T) {
-	const points = `{"Points": [{"Position": "a.go:7"}, {"Position": "broker/handover.go:9", "Function": "F"}]}`
-	const decision = "broker/handover.go:9: F: not reached\n1 seeds"
+	const points = `{"Points": [{"Position": "a.go:7", "Function": "G"}, {"Position": "broker/handover.go:9", "Function": "F"}]}`
+	const other = "Unreached decisions in other code:\na.go:7: G: not reached\n1 seeds"
+	const both = "Unreached decisions in replication, elections, the quorum and storage recovery:\nbroker/handover.go:9: F: not reached\n" + other
 	for _, c := range []struct {
 		name, accepted, opening, count string
 		err                            error
 	}{
-		{"without a list", "", decision, "1", errRunFailed},
-		{"not listed", "# empty", decision, "1 outside", errRunFailed},
-		{"listed", "broker/handover.go:F .:TestUnreachedChange a reason", "1 seeds", "0 outside", nil},
+		{"without a list", "", both, "2", errRunFailed},
+		{"not listed", "# empty", both, "2 outside LIST, of which 1 block a release", errRunFailed},
+		{"listed", "broker/handover.go:F .:TestUnreachedChange a reason", other, "1 outside LIST, of which 0 block a release", nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			gaps, list := filepath.Join(t.TempDir(), "gaps"), ""
@@ -37,7 +38,7 @@ func TestUnreachedChange(t *testing.T) {
 			if err := cmd.Execute(); !errors.Is(err, c.err) {
 				t.Errorf("got %v, want %v", err, c.err)
 			}
-			ending := strings.TrimSpace("unreached decisions: "+c.count+" "+list) + "\n"
+			ending := "unreached decisions: " + strings.Replace(c.count, "LIST", list, 1) + "\n"
 			if got := out.String(); !strings.HasPrefix(got, c.opening) || !strings.HasSuffix(got, ending) {
 				t.Errorf("got\n%swant %q first and %q last", got, c.opening, ending)
 			}

@@ -44,11 +44,15 @@ func Load(base string) (*Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	compiled, err := output("go", "list", "-deps", "-f={{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}", "./cmd/pawlsim")
+	simulated, err := compiledFiles("./cmd/pawlsim")
 	if err != nil {
 		return nil, err
 	}
-	c, simulated := &Change{}, strings.Fields(compiled)
+	product, err := compiledFiles("./cmd/pawl")
+	if err != nil {
+		return nil, err
+	}
+	c := &Change{}
 	for _, name := range strings.FieldsFunc(tracked+untracked, func(r rune) bool { return r == 0 }) {
 		if !slices.Contains(simulated, module+name) || strings.HasPrefix(module+name, leverPackage) {
 			if filepath.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") {
@@ -67,14 +71,24 @@ func Load(base string) (*Change, error) {
 		if patch == "" { // untracked
 			patch = "@@ -0,0 +1 @@\n+" + strings.ReplaceAll(string(text), "\n", "\n+")
 		}
+		first := len(c.Points)
 		if err := c.instrument(name, string(text), changedLines(patch)); err != nil {
 			return nil, err
+		}
+		for i := first; i < len(c.Points); i++ {
+			c.Points[i].SimulatorOnly = !slices.Contains(product, module+name)
 		}
 	}
 	if len(c.Points) >= lever.Most {
 		return nil, fmt.Errorf("the change is too large, with %d points: choose a later commit", len(c.Points))
 	}
 	return c, nil
+}
+
+// compiledFiles returns the source files of a program and its dependencies, each as IMPORTPATH/NAME.
+func compiledFiles(program string) ([]string, error) {
+	files, err := output("go", "list", "-deps", "-f={{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}", program)
+	return strings.Fields(files), err
 }
 
 func output(name string, args ...string) (string, error) {

@@ -63,6 +63,7 @@ func enterRepository(t *testing.T) {
 	write(t, "go.mod", "module "+strings.TrimSuffix(module, "/")+"\ngo 1.26\n")
 	write(t, "sim/mutate/lever/lever.go", string(lever))
 	write(t, "cmd/pawlsim/main.go", simulator)
+	write(t, "cmd/pawl/main.go", `package main; import "`+module+`core"; func main() { core.F(1) }`)
 	write(t, "core/a.go", core)
 	run(t, "git", "init")
 	run(t, "git", "add", ".")

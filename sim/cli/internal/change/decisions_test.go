@@ -45,11 +45,18 @@ func TestUnreachedDecisions(t *testing.T) {
 	write(t, "broker/replica/sample.go", "package replica\nfunc sample() { println() }\n")
 	write(t, "core/a.go", strings.NewReplacer("package core", `package core; import "`+module+`broker/replica"`,
 		"// here", "new(replica.Log).Elect(n, nil)", "n++", "n += 1").Replace(core))
+	write(t, "cmd/pawlsim/fault.go", "package main\nfunc inject() { println() }\n")
 	var got strings.Builder
-	measure(t).UnreachedDecisions().Write(&got)
+	blocking, others := measure(t).UnreachedDecisions().Split()
+	blocking.Write(&got)
+	got.WriteString("others:\n")
+	others.Write(&got)
 	const want = `broker/replica/a.go:7: Log.Elect: never true: n > 5 (3 more at 14, 16, 23)
 broker/replica/a.go:28: truncate: not reached
 broker/replica/a.go:31: resign: not reached
+others:
+core/a.go:7: F: not reached
+broker/replica/sample.go:2: sample: not reached
 `
 	if got.String() != want {
 		t.Errorf("got\n%swant\n%s", &got, want)

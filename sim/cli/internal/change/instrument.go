@@ -23,7 +23,9 @@ type Point struct {
 	Outcome   bool   // the point of false follows that of true
 	After     string // for a statement, the position of the previous one, or else of its block
 	Returns   bool   // it is a return statement
-	reached   bool
+	// SimulatorOnly says that pawl does not contain the code, so the point is no decision of the product.
+	SimulatorOnly bool
+	reached       bool
 }
 
 // instrumenter adds counters to one file, without changing its line numbers.
