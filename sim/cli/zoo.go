@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
@@ -160,6 +161,11 @@ func (z *zooFlags) run(stdout io.Writer) error {
 	if z.swarmBudget > 0 || z.exploreBudget > 0 {
 		for i := range mutants {
 			mutants[i].Blind = nil // Blind lists the checkers that a mutant disables; these modes keep them all
+		}
+	} else if z.checks.IsZero() {
+		for i, m := range mutants {
+			// The rules for a broker's decisions fail before any harm is done, and would hide the checkers that a mutant tests.
+			mutants[i].Blind = append(m.Blind, slices.DeleteFunc(replication.DecisionChecks(), m.Expected)...)
 		}
 	}
 	if z.exploreBudget > 0 {

@@ -1,7 +1,7 @@
 // Package checker groups the simulator's checkers by subject. sim/CHECKS.md describes
 // each check.
 //
-//	replication   safety after every event: leaders, replicas, storage, the quorum, groups
+//	replication   safety after every event: leaders, replicas, storage, the quorum, groups, each broker's decisions
 //	metalog       elections of the metadata quorum, and that all nodes apply the same images
 //	decision      the quality and the cause of each change of the metadata
 //	delay         bounds for the waits that no fault explains

@@ -126,6 +126,9 @@ type Cluster struct {
 	Reached   map[string]int64
 	PowerCuts []PowerCut
 
+	// decisions checks the decisions that each broker takes alone, unless Unmodelled is set.
+	decisions *replication.DecisionChecker
+
 	timeline          *film.Film            // where Recorder records
 	separate          []*Cluster            // the recorded results of NewSeparate
 	brokerConfig      metadata.BrokerConfig // the same on every node
@@ -172,6 +175,7 @@ func New(seed uint64, cfg swarm.Config) *Cluster {
 	})
 	c.Clocks = WallClocks{cluster: c, maxAheadMillis: make([]int64, cfg.Nodes)}
 	c.Check.Host = checkerHost(c)
+	c.decisions = replication.NewDecisionChecker(c.Check, decisionHost(c))
 	c.Exempt = c.Check.Exempt
 	for i := range int(cfg.Nodes) {
 		c.Machines = append(c.Machines, &Machine{cluster: c, Index: i, Name: nodeName(metadata.NodeID(i + 1)), Disk: simdisk.New()})

@@ -103,8 +103,13 @@ func (d *diskIO) busy() bool {
 func (d *diskIO) jobHeld(addressed job.Job) {
 	dir, _ := job.Unwrap(addressed)
 	d.queue(queueID(dir, job.Logs)).heldJobs++
-	if !d.machine.cluster.Unmodelled {
-		d.machine.cluster.Check.JobSubmitted(d.machine.Index, addressed)
+	d.checkSubmission(addressed)
+}
+
+func (d *diskIO) checkSubmission(addressed job.Job) {
+	if c := d.machine.cluster; !c.Unmodelled {
+		c.decisions.JobSubmitted(d.machine.Index, addressed)
+		c.Check.JobSubmitted(d.machine.Index, addressed)
 	}
 }
 
@@ -114,8 +119,8 @@ func (d *diskIO) Submit(addressed job.Job) {
 	dir, j := job.Unwrap(addressed)
 	if logs := d.queue(queueID(dir, job.Logs)); j.Lane() == job.Logs && logs.heldJobs > 0 {
 		logs.heldJobs--
-	} else if !m.cluster.Unmodelled {
-		m.cluster.Check.JobSubmitted(m.Index, addressed)
+	} else {
+		d.checkSubmission(addressed)
 	}
 	m.cluster.Recorder.Submit(m.Index, j)
 	d.pacers[dir].Submitted(j, time.Duration(m.cluster.Kernel.Now()))

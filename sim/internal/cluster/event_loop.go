@@ -219,6 +219,9 @@ func (m *Machine) step(ev broker.Event) {
 			c.Check.JobDone(m.Index, done.Result)
 		}
 	}
+	if !c.Unmodelled {
+		c.decisions.Stepping(m.Index, ev)
+	}
 	for _, tap := range c.Taps {
 		tap.Stepping(m, ev)
 	}

@@ -222,6 +222,7 @@ func (m *Machine) endProcess(description string) {
 		o.Exiting(m)
 	}
 	c.Check.ProcessExited(m.Index)
+	c.decisions.ProcessExited(m.Index)
 	if m.Corrupted && len(c.Machines) > 1 { // the next process may find shorter logs
 		c.Check.FilesAltered(m.Index)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -52,6 +53,7 @@ func (NopObserver) Logged(*Machine, []slog.Attr)                   {}
 func (m *Machine) applied(delta metadata.Delta) {
 	if !m.cluster.Unmodelled {
 		m.cluster.Check.Applied(delta)
+		m.cluster.decisions.Applied(m.Index, delta)
 	}
 	for _, f := range m.cluster.OnApplied {
 		f(m, delta)
@@ -116,6 +118,7 @@ func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
 	default:
 		return
 	}
+	c.decisions.Stepped(m.Index)
 	if !m.Closing() {
 		c.Check.CheckGroups(m.Index, m.Node.Coordinator(), checkAll)
 	}
@@ -161,6 +164,16 @@ func (m *Machine) setAside(id storage.LogID) (batches []byte) {
 		}
 	}
 	return batches
+}
+
+func decisionHost(c *Cluster) replication.DecisionHost {
+	return replication.DecisionHost{
+		Now: func(node int) clock.Instant { return c.Machines[node].Now() },
+		IsController: func(node int) bool {
+			q := c.Machines[node].Node.Quorum()
+			return q != nil && (q.Leading() || q.IsSoleVoter())
+		},
+	}
 }
 
 // checkerHost returns the callbacks through which the replication checker reads the machines' state. Modelled

@@ -99,6 +99,9 @@ func (p *peerLinks) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request)
 			}
 		}
 	}
+	if !p.machine.cluster.Unmodelled {
+		p.machine.cluster.decisions.Called(p.machine.Index, id, req)
+	}
 	if l := p.find(to, wire.LinkOf(req)); l != nil {
 		if l.intercepted(id, req) {
 			return

@@ -247,6 +247,7 @@ func (s *server) Reply(caller broker.Caller, resp wire.Response) {
 	if request.fromClient {
 		s.clientRequests--
 	}
+	m.cluster.decisions.Replied(m.Index, caller, resp)
 	for _, tap := range m.cluster.Taps {
 		tap.Replied(m, caller, resp)
 	}

@@ -29,5 +29,6 @@
 //   - A replica is electable if it is in the ISR or is an eligible leader replica (ELR, KIP-966).
 //   - A Damage field of a status or of a recovered log is the corruption that keeps the log offline, or nil.
 //
-// Checker lists the checkers of these models. Faults excuse some violations; see package exempt.
+// Checker lists the checkers of these models. DecisionChecker adds the rules for the decisions that a broker takes alone.
+// Faults excuse some violations; see package exempt.
 package replication

@@ -73,6 +73,7 @@ type batchEntry struct {
 	bytes        int64
 	maxTimestamp record.Timestamp
 	groupRecords []group.Record // its records, if the log is of __consumer_offsets
+	decision     record.Offset  // record.Marker.Decision, or 0 if it is no marker
 }
 
 // chainAfter returns e's chain hash, given that of the log before it.
@@ -88,7 +89,9 @@ func (e *batchEntry) chainAfter(chain uint64) uint64 {
 }
 
 func newBatchEntry(b record.Batch) batchEntry {
+	marker, _ := b.Marker()
 	return batchEntry{
+		decision:     marker.Decision,
 		base:         b.BaseOffset(),
 		epoch:        b.LeaderEpoch(),
 		id:           batchIDOf(b, b.BaseOffset()),
@@ -322,6 +325,32 @@ func (m *logModel) matchesRecovered(start, end record.Offset) bool {
 		}
 	}
 	return offset == end
+}
+
+// hasRecord reports whether a completed or pending append has an offset in a leader epoch.
+func (m *logModel) hasRecord(offset record.Offset, epoch record.LeaderEpoch) bool {
+	holds := func(e batchEntry) bool { return e.base <= offset && offset < e.id.next && e.epoch == epoch }
+	i, _ := findEntry(m.entries, offset+1)
+	return i > 0 && holds(m.entries[i-1]) || slices.ContainsFunc(m.inFlight, holds) || slices.ContainsFunc(m.inDoubt, holds)
+}
+
+// maxProducerSearch is how many completed batches lastBatchOf examines.
+const maxProducerSearch = 256
+
+// lastBatchOf returns a producer's last batch or marker in the log that ends at end, or nil if it finds none. Of two
+// appends in flight at one offset, the earlier one will fail.
+func (m *logModel) lastBatchOf(producer record.ProducerID, end record.Offset) *batchEntry {
+	for _, entries := range [][]batchEntry{m.inFlight, m.entries[max(0, len(m.entries)-maxProducerSearch):]} {
+		for i := len(entries) - 1; i >= 0; i-- {
+			if e := &entries[i]; e.id.next == end {
+				if e.id.producer == producer {
+					return new(*e)
+				}
+				end = e.base
+			}
+		}
+	}
+	return nil
 }
 
 // findEntry returns the index of the first entry at or after base, and whether it starts there.

@@ -54,6 +54,7 @@ type processState struct {
 	finalGapEnd     record.Offset  // the limit of the last Read job that found only an empty batch
 	groupsCheckedAt record.Offset  // for __consumer_offsets, the log end when CheckGroups last checked it
 	lastWatermark   *record.Offset // the last one that it has submitted for saving, or nil
+	evidence        epochEvidence  // kept only with a DecisionChecker
 }
 
 // pendingJobs are the submitted jobs that may already have removed bytes of a log. Their results resolve them, or else

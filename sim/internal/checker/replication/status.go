@@ -16,6 +16,8 @@ type statusChecker struct {
 	faults  *faultTracker
 	jobs    *jobChecker
 	tiers   *tierChecker
+	// onStatus, if set, sees each status once the models reflect it.
+	onStatus func(*replicaState, *partition.Glance)
 }
 
 // Step runs the cheap checks after an event, on those of a node's partitions that have changed. It finds
@@ -102,6 +104,9 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 	}
 	if status.Repairing {
 		replica.process.foundCorruption = ""
+	}
+	if c.onStatus != nil {
+		defer c.onStatus(replica, status)
 	}
 
 	if status.Damage != nil {
