@@ -2,6 +2,7 @@ package principal
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -52,6 +53,16 @@ func transactionalBatches(req kmsg.Request) (bits uint64) {
 	return bits
 }
 
+// withPlainBatchFirst returns a copy of a request that begins with a plain batch, for a partition that does not exist.
+// Clients mix their batches only in runs that also have keyed topics.
+func withPlainBatchFirst(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
+	plain := kmsg.ProduceRequestTopicPartition{Partition: math.MaxInt32, Records: record.NewBuilder().Append(0, nil, nil).Build(record.Options{})}
+	mixed := *req
+	mixed.Topics = slices.Clone(req.Topics)
+	mixed.Topics[0].Partitions = slices.Insert(slices.Clone(req.Topics[0].Partitions), 0, plain)
+	return &mixed
+}
+
 // repeatOneIn is how rarely a request is probed although its combination has been denied before.
 const repeatOneIn = 50
 
@@ -71,6 +82,9 @@ func (p *Prober) Observe(node int, req kmsg.Request) {
 	principals := deniedPrincipals(kind, req)
 	if len(principals) == 0 {
 		return
+	}
+	if produce, ok := req.(*kmsg.ProduceRequest); ok && produce.TransactionID != nil && p.rng.IntN(2) == 0 {
+		req = withPlainBatchFirst(produce)
 	}
 	attempt := probe{kind.api, req.GetVersion(), principals[p.rng.IntN(len(principals))], transactionalBatches(req)}
 	if p.denied[attempt] && p.rng.IntN(repeatOneIn) > 0 {
