@@ -8,7 +8,7 @@ RELEASE_SEED = $(or $(shell awk -F . '/^[0-9][0-9]?[.][0-9][0-9]?[.][0-9][0-9]?$
 RELEASE_SEEDS = 500
 RELEASE_SEQUENCES = 250
 # The least percentages of fully checked runs. Keep them about ten points below the usual ones.
-MIN_CHECKED_SEEDS = 60
+MIN_CHECKED_SEEDS = 64
 MIN_CHECKED_SEQUENCES = 60
 
 FRESH_SEEDS ?= 500
