@@ -95,7 +95,8 @@ func newTokenSource(s settings, options Properties, log *slog.Logger) (*tokenSou
 	if token := s.get(prefix + "token"); token != "" {
 		return &tokenSource{cached: token}, nil
 	}
-	if location, pem := s.get("https.ca.location"), s.get("https.ca.pem"); location+pem != "" { // librdkafka's
+	hasTrustStore := options["ssl.truststore.location"]+options["ssl.truststore.certificates"] != ""
+	if location, pem := s.get("https.ca.location"), s.get("https.ca.pem"); location+pem != "" && !hasTrustStore { // librdkafka's
 		options = maps.Collect(maps.All(options))
 		options["ssl.ca.location"], options["ssl.ca.pem"] = location, pem
 	}

@@ -75,17 +75,26 @@ var storeForms = map[string][][]string{
 
 const inlineForm = 0 // an index in storeForms
 
+// pemOverriddenBy has the settings that take the place of librdkafka's PEM text, in a file that several clients share. The
+// text cannot be combined with a binary store or with a second private key.
+var pemOverriddenBy = map[string][]string{
+	"ssl.ca.pem":          {"ssl.truststore.location", "ssl.truststore.certificates"},
+	"ssl.certificate.pem": {"ssl.keystore.location", "ssl.keystore.certificate.chain", "ssl.certificate.location"},
+	"ssl.key.pem":         {"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location"},
+}
+
 func findStore(s settings, kind string) (source storeSource, err error) {
 	// If the listener has its own store in one form, a global store in another form is ignored.
 	isSetForListener := func(form []string) bool {
 		return slices.ContainsFunc(form, func(key string) bool { return s.props[s.scopedKey(key)] != "" })
 	}
+	isSet := func(key string) bool { return s.get(key) != "" }
 	hasOwnStore := slices.ContainsFunc(storeForms[kind], isSetForListener)
 	for i, form := range storeForms[kind] {
 		isTaken := source.inline != "" || (source.paths != nil && s.listener != "") // a client may combine files
 		for _, key := range form {
 			switch value := s.get(key); {
-			case value == "", hasOwnStore && !isSetForListener(form):
+			case value == "", hasOwnStore && !isSetForListener(form), slices.ContainsFunc(pemOverriddenBy[key], isSet):
 				continue
 			case s.listener == "" && strings.HasSuffix(key, ".pem"): // librdkafka combines these with its files
 				source.inline += value

@@ -93,7 +93,7 @@ func startLoginNode(t *testing.T) loginNode {
 		"$OAUTH", "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.method=oidc\nsasl.oauthbearer.client.id=admin\nsasl.oauthbearer.client.secret=s\n"+
 			"sasl.oauthbearer.token.endpoint.url="+provider.URL,
 		"$TRUST", "ssl.ca.location="+file(ca.CertPEM()), "$CA_FILE", file(ca.CertPEM()), "$CA_DIR", caDir, "$UNHASHED_DIR", unhashedDir,
-		"$CA_PEM", inline(ca.CertPEM()), "$OTHER_CA", file(securitytest.NewCA().CertPEM()),
+		"$CA_PEM", inline(ca.CertPEM()), "$CA_LINE", strings.ReplaceAll(string(ca.CertPEM()), "\n", ""), "$OTHER_CA", file(securitytest.NewCA().CertPEM()),
 		"$ADMIN_STORE", file(ca.Issue("admin").PEM()), "$GUEST_STORE", file(guest.PEM()),
 		"$CERT_PEM", inline(guest.CertPEM()), "$KEY_PEM", inline([]byte(guestKey)), "$CERT_FILE", file(guest.CertPEM()), "$KEY_FILE", file([]byte(guestKey)),
 		"$PASSWORD_FILE", file([]byte("Lantern-58\n")), "$ADMIN_PASSWORD_FILE", file([]byte("Harbor-17")),
@@ -155,6 +155,7 @@ func TestClientFilesAndFlags(t *testing.T) {
 		{"$SASL|$LOGIN|$TRUST|ssl.endpoint.identification.algorithm=NONE", "", "^admin$", false},
 		{"$SASL|$LOGIN|ssl.ca.location=$OTHER_CA|enable.ssl.certificate.verification=false", "", "^admin$", true},
 		{"$SASL|$LOGIN|ssl.ca.pem=$CA_PEM|ssl.truststore.certificates=$CA_PEM|ssl.ca.location=", "", "^admin$", false},
+		{"$SASL|$LOGIN|ssl.ca.pem=$CA_PEM|ssl.truststore.location=$OTHER_CA", "", untrusted, false},
 		{"$SASL|$LOGIN|ssl.ca.location=$OTHER_CA|enable.ssl.certificate.verification=true", "", untrusted, false},
 		{"$SASL|$LOGIN|ssl.ca.location=probe", "", untrusted, false},
 		{"$SASL|$LOGIN|ssl.ca.location=$UNHASHED_DIR", "", "error: .*ssl.ca.location", false},
@@ -164,6 +165,10 @@ func TestClientFilesAndFlags(t *testing.T) {
 		// Client certificates.
 		{"$MTLS|$TRUST|ssl.certificate.pem=$CERT_PEM|ssl.key.pem=$KEY_PEM", "", "^guest$", true},
 		{"$MTLS|$TRUST|ssl.certificate.location=$CERT_FILE|ssl.key.pem=$KEY_PEM", "", "^guest$", true},
+		{"$MTLS|$TRUST|ssl.keystore.location=$ADMIN_STORE|ssl.certificate.pem=$CERT_PEM|ssl.key.pem=$KEY_PEM", "", "^admin$", false},
+		{"$MTLS|$TRUST|ssl.keystore.certificate.chain=$CERT_PEM|ssl.keystore.key=$KEY_PEM|ssl.key.pem=$KEY_PEM", "", "^guest$", false},
+		{"$MTLS|$TRUST|ssl.certificate.location=$CERT_FILE|ssl.key.location=$KEY_FILE|ssl.key.pem=$KEY_PEM", "", "^guest$", true},
+		{"$MTLS|$TRUST|ssl.keystore.location=$ADMIN_STORE", "ssl.certificate.pem=$CERT_PEM|ssl.key.pem=$KEY_PEM", "^guest$", false},
 		{"$MTLS|$TRUST|ssl.keystore.location=$ADMIN_STORE", "ssl.certificate.location=$CERT_FILE|ssl.key.location=$KEY_FILE", "^guest$", false},
 		{"$MTLS|$TRUST|ssl.certificate.location=$ADMIN_STORE|ssl.key.location=$ADMIN_STORE", "ssl.keystore.location=$GUEST_STORE", "^guest$", false},
 		{"$MTLS|$TRUST|ssl.keystore.location=$ADMIN_STORE", asGuest, "error: .*add -X security.protocol=SASL_SSL", false},
@@ -187,6 +192,8 @@ func TestClientFilesAndFlags(t *testing.T) {
 		// OAuth.
 		{"$SASL|$TRUST|$OAUTH|https.ca.location=$CA_FILE", "", "^admin$", false},
 		{"$SASL|$TRUST|$OAUTH|https.ca.location=$CA_DIR", "", "^admin$", false},
+		{"$SASL|$TRUST|$OAUTH|https.ca.location=$OTHER_CA|sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required " +
+			`ssl.truststore.certificates="$CA_LINE";`, "", "^admin$", false},
 		{"$SASL|$TRUST|$OAUTH|https.ca.pem=$CA_PEM", "sasl.oauthbearer.client.id=guest", "^guest$", false},
 		{"$SASL|$TRUST|$OAUTH|https.ca.pem=$CA_PEM", asGuest, "error: .*add -X sasl.mechanism=NAME", false},
 		{"$SASL|$TRUST|$OAUTH|https.ca.pem=$CA_PEM", asGuest + "|sasl.mechanism=PLAIN", "^guest$", false},
