@@ -148,6 +148,10 @@ func (m *Member) applyAssignment(a *kmsg.ConsumerGroupHeartbeatResponseAssignmen
 		if m.rng.IntN(2) == 0 {
 			m.count("member is slow to give up")
 			m.revokeAt = m.revokeAt.Add(kernel.Between(m.rng, 0, min(m.cfg.RebalanceTimeout, m.cfg.SessionTimeout)/2))
+			// A revocation is pending for only a few turns, so few changes of subscription would meet one by chance.
+			if len(m.cfg.Subscriptions) > 0 && !m.wellBehaved && m.rng.IntN(2) == 0 {
+				m.resubscribe()
+			}
 		}
 	}
 	// A new revocation starts the rebalance timeout. The coordinator may have demanded it first in a

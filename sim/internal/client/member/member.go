@@ -258,9 +258,7 @@ func (m *Member) misbehave() bool {
 		m.crash()
 		m.scheduleTurn(kernel.Between(m.rng, 0, m.cfg.SessionTimeout))
 	case roll < 5 && len(m.cfg.Subscriptions) > 0:
-		m.count("member subscribes to something else")
-		m.drawSubscription()
-		m.sendFullHeartbeat = true
+		m.resubscribe()
 		return false
 	case roll >= 48 && m.cfg.StartsOver:
 		m.startOver()
@@ -268,6 +266,12 @@ func (m *Member) misbehave() bool {
 		return false
 	}
 	return true
+}
+
+func (m *Member) resubscribe() {
+	m.count("member subscribes to something else")
+	m.drawSubscription()
+	m.sendFullHeartbeat = true
 }
 
 // drawSubscription draws a subscription.
