@@ -23,12 +23,20 @@ func knownIssuesCommand() *cobra.Command {
 			"The exit status is 1 if a fault no longer occurs, or if a run fails in another way or does not finish.",
 		Example: "  pawlsim known-issues docs/simulation/scenarios/limits",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 1 || runner.cpuLimit <= 0 || cmd.Flags().Changed("baseline") && runner.baseline == "" {
-				return fmt.Errorf("%w: want one directory, a positive --cpu-limit, and a binary for --baseline", errUsage)
+			switch {
+			case len(args) != 1:
+				return fmt.Errorf("%w: want one directory", errUsage)
+			case runner.cpuLimit <= 0:
+				return fmt.Errorf("%w: --cpu-limit must be positive", errUsage)
+			case cmd.Flags().Changed("baseline") && runner.baseline == "":
+				return fmt.Errorf("%w: --baseline needs a binary", errUsage)
 			}
 			issues, err := loadKnownIssues(args[0])
 			if err != nil {
 				return err
+			}
+			if len(issues) == 0 {
+				return fmt.Errorf("%w: %s has no scenario or plan", errUsage, args[0])
 			}
 			if err := runner.checkBaseline(); err != nil {
 				return err

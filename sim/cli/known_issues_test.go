@@ -55,6 +55,10 @@ func TestSavedSeedBecomesAKnownIssue(t *testing.T) {
 	requireOutput(t, 1, "remove this run from its line seen-in", slices.Concat(sweep, []string{"--known-issues", dir})...)
 }
 
+func TestDirectoryWithoutKnownIssuesIsRejected(t *testing.T) {
+	requireOutput(t, 2, "has no scenario or plan", "known-issues", t.TempDir())
+}
+
 func TestRunWithoutSomeChecksIsNotFullyChecked(t *testing.T) {
 	sweep := []string{"sweep", "--once", "--seeds", "1", "--duration", "100ms", "--nodes", "1", "--faults", "none", "--min-checked", "100"}
 	requireOutput(t, 0, "1 fully checked", sweep...)

@@ -20,7 +20,9 @@ type mutantBuilder struct {
 
 // newMutantBuilder builds the combined binary, which can run each mutant with and without assertions.
 func (z *zooFlags) newMutantBuilder(root, dir string, mutants []zoo.Mutant) (*mutantBuilder, error) {
-	z.progress("Compiling the simulator with the planted bug. The source tree stays unchanged.")
+	if !z.asJSON { // a first build takes minutes
+		fmt.Fprintln(os.Stderr, "==> Compiling the simulator with the planted bug. The source tree stays unchanged.")
+	}
 	b := &mutantBuilder{root: root, dir: dir}
 	if len(mutants) == 1 { // a build of its own adds no declarations, so fewer packages recompile
 		return b, buildSimulator(root, b.unmutated())
