@@ -1,4 +1,4 @@
-# Node 1 restarts without its journal volume, and leads the partition of which it has the only replica. No usual metric shows the stop.
+# Node 1 restarts without its journal volume, and leads the partition of which it has the only replica. The metrics for leaderless partitions do not show the stop.
 # verdict: fails stopped partitions are reported
 zones: {a: [1, 2, 3]}
 voters: [1, 2, 3]
