@@ -13,15 +13,17 @@ import (
 
 // setsUnknownTailAside reports whether such a follower may give up a doubtful tail without an operator. It may where
 // quorum commit has an effect, since one late node then suffices for an unverified election, and where the leader
-// commits alone, which reuses the tail's offsets anyway. It also may if its log has lost a comparison with the leader's.
+// commits alone, which reuses the tail's offsets anyway. It also may if it ran during the election without being eligible.
 func (f *follower) setsUnknownTailAside(p *local.Partition, state *metadata.Partition) bool {
 	minISR := f.Image.EffectiveMinISR(state)
 	exceedsWriteQuorum := len(state.Replicas)-len(state.Adding) > max(2, minISR)
 	usesQuorum := p.Topic.Config.QuorumCommit && exceedsWriteQuorum
 	level := f.Image.FeatureLevel()
-	// From LevelWatermark, a forked log may be passed over although it is the more advanced one.
-	wasCompared := p.Rare.IneligibleEpoch == state.UnverifiedEpoch && level < metadata.LevelWatermark
-	return level >= metadata.LevelClusterDefaults && (usesQuorum || minISR == 1 || wasCompared)
+	wasIneligible := p.Rare.IneligibleEpoch == state.UnverifiedEpoch
+	// From LevelWatermark, the comparison may pass over a forked log although it is the more advanced one. An offline log
+	// takes no part in it.
+	mayBePassedOver := level >= metadata.LevelWatermark && !p.Rare.IneligibleOffline
+	return level >= metadata.LevelClusterDefaults && (usesQuorum || minISR == 1 || wasIneligible && !mayBePassedOver)
 }
 
 // noteIneligible records that such a replica runs while its partition has no leader, without being eligible. An
@@ -29,5 +31,6 @@ func (f *follower) setsUnknownTailAside(p *local.Partition, state *metadata.Part
 func noteIneligible(p *local.Partition, leaderless *metadata.Partition, self metadata.NodeID) {
 	if !p.Saves.Has(local.HasWatermark) && !slices.Contains(leaderless.ELR, self) && !isUncompared(p, leaderless) {
 		p.EnsureRare().IneligibleEpoch = leaderless.LeaderEpoch
+		p.Rare.IneligibleOffline = p.OfflineErr != nil
 	}
 }

@@ -116,3 +116,27 @@ func TestAcceptedLossEndsTheWaitForAJournal(t *testing.T) {
 		e.Machine(2).Heal()
 	})
 }
+
+// Node 4 loses its saved high watermark with its journal. If it kept its uncommitted record, the partition would stay
+// below its minimum ISR.
+func TestLogThatWasOfflineInAnUnverifiedElectionRejoins(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.Disks.Journal, e.config.MinISR = 1, 2
+		e.boot(4, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.produce(acksAll, message{})
+		unblock := e.block(2, 3)
+		e.produce(1, message{})
+		e.await("node 4 has the record", func() bool { return e.replica(4).LogEnd == 2 })
+		e.kill(1, 2, 3, 4)
+		unblock()
+		e.Machine(4).JournalUnmounted, e.Machine(4).HoldDiskRepair = true, true
+		e.Machine(4).ReleaseHold()
+		e.start(1, 3)
+		e.RunFor(recoveryWait)
+		e.await("the salvaged replica rejoins", func() bool { return e.partition().Leader == 3 && e.inSync(4) })
+		e.require(e.partition().UnverifiedEpoch > 0, "the election was verified")
+		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+		e.Machine(4).Heal()
+	})
+}

@@ -21,6 +21,7 @@ type RareState struct {
 	Retained          *RetainedRange       // committed records that the leader lacks, or nil
 	Tail              *DoubtfulTail        // see Partition.DoubtfulTail
 	IneligibleEpoch   record.LeaderEpoch   // the latest epoch without a leader in which this process was no candidate, or 0
+	IneligibleOffline bool                 // the log was offline when that epoch began
 	confirmations     *LeaderConfirmations // confirmations by other replicas that this broker leads
 	PendingCompaction storage.Compaction   // compaction state once the appends in flight are done
 	UnflushedRecords  int64                // records appended since flush.messages was last reached
