@@ -56,8 +56,9 @@ var layers = []layer{
 var checkerImports = map[string]string{
 	"sim/internal/checker/liveness":  `broker/metadata linearizability/history sim/client sim/kernel storage/record`,
 	"sim/internal/checker/ownership": `broker/clock`,
-	"sim/internal/checker/replication": `broker broker/coordinator broker/group broker/metadata broker/partition broker/quorum
-		internal/remotelog linearizability/history sim/digest storage storage/assert storage/codec
+	// It takes from broker/wire only the types and tags of the messages that a node sends and receives.
+	"sim/internal/checker/replication": `broker broker/clock broker/coordinator broker/group broker/metadata broker/partition broker/quorum
+		broker/wire internal/remotelog linearizability/history sim/digest storage storage/assert storage/codec
 		storage/job storage/record`,
 	"sim/internal/explore": `broker/clock broker/controller broker/membership broker/metadata broker/replica
 		broker/wire storage storage/assert storage/record`,
