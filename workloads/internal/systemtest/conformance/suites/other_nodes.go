@@ -24,6 +24,7 @@ var followerRules = []d.Rule{
 	{Name: "follower-without-rack", Field: "Fetch.Brokers", Kafka: d.Absent, When: lacksRack},
 	{Name: "follower-without-rack", Field: "ListOffsets.Topics.Partitions.ErrorCode", Kafka: "NONE", Pawl: notLeader, When: debugsTimestamp},
 	{Name: "follower-behind", Field: "Fetch.Topics.Partitions.ErrorCode", Kafka: "OFFSET_OUT_OF_RANGE", Pawl: "OFFSET_NOT_AVAILABLE"},
+	{Name: "empty-follower", Field: "ListOffsets.Topics.Partitions.LeaderEpoch", Kafka: "-1", Pawl: "0", When: debugsOffsetZero, Rare: true},
 	{Name: "wrong-broker", Field: "DeleteRecords.Topics.Partitions.ErrorCode", Kafka: "INVALID_TOPIC_EXCEPTION", Pawl: notLeader},
 	{Name: "wrong-broker", Field: "WriteTxnMarkers.Markers.Topics.Partitions.ErrorCode", Kafka: unknownPartition, Pawl: notLeader},
 }
@@ -50,6 +51,18 @@ func debugsTimestamp(diff d.Difference) bool {
 		for _, p := range t.Partitions {
 			if t.Topic == diff.Keys[0] && fmt.Sprint(p.Partition) == diff.Keys[1] {
 				return req.ReplicaID == -2 && p.Timestamp != -1 && p.Timestamp != -2
+			}
+		}
+	}
+	return false
+}
+
+// debugsOffsetZero matches a debugging client's lookup for which Kafka has found offset 0.
+func debugsOffsetZero(diff d.Difference) bool {
+	for _, t := range diff.KafkaResponse.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range t.Partitions {
+			if t.Topic == diff.Keys[0] && fmt.Sprint(p.Partition) == diff.Keys[1] {
+				return diff.Request.(*kmsg.ListOffsetsRequest).ReplicaID == -2 && p.Offset == 0
 			}
 		}
 	}
