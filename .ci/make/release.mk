@@ -9,7 +9,7 @@ RELEASE_SEEDS = 500
 RELEASE_SEQUENCES = 250
 # The least percentages of fully checked runs. Keep them about ten points below the usual ones.
 MIN_CHECKED_SEEDS = 64
-MIN_CHECKED_SEQUENCES = 60
+MIN_CHECKED_SEQUENCES = 68
 
 FRESH_SEEDS ?= 500
 FOUND ?= bin/found
