@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -40,5 +41,25 @@ func TestBackupCheckOmitsOnlyTheUnsyncedTopic(t *testing.T) {
 	s.hooks = append(s.hooks, appendLog(s), lossyTopic(s))
 	if got := s.durableTopics(); len(s.Topics()) != 2 || !slices.Equal(got, []string{cluster.MainTopic}) {
 		t.Errorf("got %v of %v", got, s.Topics())
+	}
+}
+
+func TestOperatorHelpsOnlyTheUnsyncedKeyedTopic(t *testing.T) {
+	cfg := swarm.Plain()
+	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = 3, 3, 3, 2
+	cfg.Commit, cfg.Cleanup.Unsynced = swarm.QuorumByDefault, 1
+	s := New(cluster.New(1, cfg))
+	synced, unsynced := s.NewTopic("synced", 1), s.NewTopic("unsynced", 1)
+	s.makeUnsynced(unsynced)
+	bootWithTopics(t, s, synced, unsynced)
+	mustRejoinAlone := func(topic string) bool {
+		p, _ := cluster.FindPartition(s.Check.Newest(), history.Partition{Topic: topic})
+		return s.mustRejoinAlone(s.Machine(1), p)
+	}
+	if !mustRejoinAlone(synced.Name) {
+		t.Error("the operator would help a replica of the synced topic")
+	}
+	if mustRejoinAlone(unsynced.Name) {
+		t.Error("the operator would not help a replica of the unsynced topic")
 	}
 }
