@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -51,6 +52,11 @@ type Result struct {
 
 // Run takes the measurements one after another.
 func Run(ctx context.Context, c Config) (r Result, err error) {
+	defer func() {
+		if errors.Is(err, kgo.ErrClientClosed) { // the end of ctx closes the clients
+			err = cmp.Or(ctx.Err(), err)
+		}
+	}()
 	if r.ConcurrentPerSecond, err = c.measureSmallTxnRate(ctx, c.Producers); err != nil {
 		return r, err
 	}
