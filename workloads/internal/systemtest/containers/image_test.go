@@ -5,6 +5,7 @@ package containers
 import (
 	"archive/zip"
 	"io/fs"
+	"os"
 	"strings"
 	"testing"
 )
@@ -47,8 +48,10 @@ func TestImageStopsCleanlyWhenItsTerminalHangsUp(t *testing.T) {
 
 // newVolume returns the flag for a new volume. As with Docker, it has the owner and mode of the image's directory, or else
 // belongs to root. Podman would give a volume of its own to the container's user.
-func newVolume(t *testing.T, mountPoint string) (flag, dir string) {
-	dir = t.TempDir()
+func (c *container) newVolume(mountPoint string) (flag, dir string) {
+	t := c.t
+	dir, err := os.MkdirTemp(c.dir, "volume")
+	must(t, err)
 	const script = `chmod 755 "$1"; if [ -d "$0" ]; then cp -a "$0/." "$1"; fi`
 	run(t, "sh", "-ec", script, podman(t, "image", "mount", mainImage)+mountPoint, dir)
 	return "--volume=" + dir + ":" + mountPoint, dir
@@ -57,7 +60,7 @@ func newVolume(t *testing.T, mountPoint string) (flag, dir string) {
 func TestImageUnderArbitraryUser(t *testing.T) {
 	const user = "--user=1000680000:0"
 	c := newContainer(t)
-	volume, _ := newVolume(t, "/var/lib/pawl")
+	volume, _ := c.newVolume("/var/lib/pawl")
 	c.start(user, volume, "--read-only", "--read-only-tmpfs=false", "--cap-drop=all", mainImage)
 	produce(t, c.addr())
 

@@ -87,6 +87,7 @@ func env(variables ...string) (flags []string) {
 type container struct {
 	t        *testing.T
 	name, ip string
+	dir      string // holds the volumes, and is removed after the container
 }
 
 var containerCount atomic.Int32
@@ -94,7 +95,7 @@ var containerCount atomic.Int32
 // newContainer starts nothing. When the test ends, it removes the container, and after a failure prints its log.
 func newContainer(t *testing.T) *container {
 	n := containerCount.Add(1)
-	c := &container{t: t, name: fmt.Sprint("node-", n), ip: fmt.Sprintf("10.90.%d.%d", 1+n/250, 1+n%250)}
+	c := &container{t: t, name: fmt.Sprint("node-", n), ip: fmt.Sprintf("10.90.%d.%d", 1+n/250, 1+n%250), dir: t.TempDir()}
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := try("podman", "logs", "--tail=40", c.name)

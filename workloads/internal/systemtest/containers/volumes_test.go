@@ -72,7 +72,7 @@ func TestVolumesOfKafkasImages(t *testing.T) {
 				long(t)
 			}
 			c := newContainer(t)
-			volume, dir := newVolume(t, row.mountPoint)
+			volume, dir := c.newVolume(row.mountPoint)
 			must(t, os.Mkdir(dir+"/lost+found", 0o700))
 			c.wantRecordsSurvive(slices.Concat(c.kafkaEnv(row.prefix), env(row.variables...), []string{volume, mainImage})...)
 		})
@@ -85,7 +85,7 @@ func TestVolumesOfKafkasImages(t *testing.T) {
 
 func TestVolumeWithKafkasFilesIsNotChanged(t *testing.T) {
 	c := newContainer(t)
-	kafka, dir := newVolume(t, "/var/lib/kafka/data")
+	kafka, dir := c.newVolume("/var/lib/kafka/data")
 	write(t, dir+"/meta.properties", "version=1\nnode.id=1\ncluster.id=cGF3bC10ZXN0LWNsdXN0ZQ\n")
 	write(t, dir+"/orders-0/00000000000000000000.log", "records")
 	list := func() string { return run(t, "find", dir, "-printf", `%p %s %C@\n`) }
@@ -100,7 +100,7 @@ func TestVolumeWithKafkasFilesIsNotChanged(t *testing.T) {
 func TestVolumeOfAnotherUser(t *testing.T) {
 	long(t)
 	c := newContainer(t)
-	volume, dir := newVolume(t, "/var/lib/kafka/data")
+	volume, dir := c.newVolume("/var/lib/kafka/data")
 	must(t, os.Chown(dir, 1000, 1000))
 	wantContains(t, c.rejection(volume, mainImage), "user 65532 has no write permission: change its owner")
 	must(t, os.Chown(dir, 65532, -1))
