@@ -131,3 +131,20 @@ func TestTombstoneThatBecomesTheLastRecordLosesItsHorizon(t *testing.T) {
 		}
 	}
 }
+
+// The rest of the copy arrives clean, so no later pass would give the tombstone a delete horizon.
+func TestLastTombstoneOfAPartialCopyGetsItsHorizon(t *testing.T) {
+	l := newKeyedLog(t, 1)
+	l.id.Partition++ // only an empty log becomes as clean as its source
+	tombstone := record.NewBuilder().Append(l.now, []byte("deleted"), nil).Build(record.Options{})
+	tombstone.Assign(0, l.epoch)
+	l.must(l.store.Commit([]storage.Write{{
+		Log: l.id, Batches: []record.Batch{tombstone}, AppendTime: record.NoTimestamp, Now: l.now, Source: storage.Compaction{Clean: 10},
+	}})[0].Err)
+	l.history = []keyedRecord{{}}
+	l.must(l.roll())
+	l.must(l.pass())
+	if !readBatches(t, l.view())[0].DeleteHorizon() {
+		t.Error("the tombstone got no horizon")
+	}
+}

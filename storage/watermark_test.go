@@ -206,3 +206,30 @@ func TestWriteWithoutBatchesLeavesItsWatermarkToTheNextCheckpoint(t *testing.T) 
 		t.Errorf("recovered the watermark %d", got)
 	}
 }
+
+func TestSalvageWithoutACheckpointIgnoresAWatermark(t *testing.T) {
+	disk := simdisk.New()
+	store, _, err := storage.Open(disk, storage.DefaultConfig())
+	must(t, err)
+	write := unsyncedWrite(0, 600)
+	write.PageCache = false
+	must(t, store.Commit([]storage.Write{write})[0].Err)
+	must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
+	must(t, store.SaveWatermarks([]storage.Watermark{{Log: write.Log, Offset: 1}}, false))
+
+	// Only the first journal file and the checkpoint know that the log exists.
+	journalFiles, err := disk.List("journal")
+	must(t, err)
+	files := disk.Contents()
+	delete(files, "journal/"+slices.Min(journalFiles))
+	files["checkpoint"][30]++
+	_, recovered, err := storage.OpenOrSalvage(simdisk.New().Restore(files), storage.DefaultConfig())
+	must(t, err)
+	i := slices.IndexFunc(recovered.Logs, func(log storage.RecoveredLog) bool { return log.ID == write.Log })
+	if i < 0 {
+		t.Fatal("the salvage has dropped the log")
+	}
+	if log := recovered.Logs[i]; log.HasWatermark {
+		t.Errorf("a log whose history is unknown has the watermark %d", log.Watermark)
+	}
+}
