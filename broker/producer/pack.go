@@ -103,6 +103,28 @@ func (r *run) slice(from, to int) *run {
 	return &part
 }
 
+// divide visits the producers in order. It passes each stretch of those that lie wholly below end to share, and every other
+// producer to visit. A few recent producers thus do not cause the old ones of their run to be saved again.
+func (r *run) divide(end record.Offset, scratch *producerEntry, share func(storage.Part), visit func(record.ProducerID, *producerEntry) bool) {
+	from, pos := 0, 0
+	endStretch := func() {
+		if pos > from {
+			share(storage.SharedPart(r.part.Data[from:pos:pos]))
+		}
+	}
+	for i, p := range r.producers {
+		r.unpack(i, pos, scratch)
+		next := pos + int(p.bytes)
+		if scratch.end() > end {
+			endStretch()
+			visit(p.id, scratch)
+			from = next
+		}
+		pos = next
+	}
+	endStretch()
+}
+
 // isCurrent reports whether a snapshot of the given version can include the run as it is.
 func (ps *producerSet) isCurrent(r *run, version byte) bool {
 	step := ps.clockOffset() - r.clockOffset

@@ -185,3 +185,16 @@ func FuzzRestoreParts(f *testing.F) {
 		}
 	})
 }
+
+func TestOldProducersAreSharedBesideRecentOnes(t *testing.T) {
+	s := idleProducers(50)
+	s.Add(Batch{ID: 25, First: 1, Last: 1, Base: 50, Next: 51}, second)
+	s.SetHighWatermark(51)
+	s.StampLastWrites(second, 1e6)
+	packAll(s, 10*second, math.MaxInt) // one run, which the log start at 50 divides
+	parts := slices.DeleteFunc(s.SnapshotPartsBelow(nil, 50), storage.Part.IsShared)
+	got, err := Restore(join(parts), 0)
+	if err != nil || got.Len() != 1 {
+		t.Errorf("%d producers are not shared, want only the recent one: %v", got.Len(), err)
+	}
+}

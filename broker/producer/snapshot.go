@@ -106,12 +106,19 @@ func (s *State) encode(prefix []byte, end record.Offset, aborted storage.AbortIn
 		out = ps.appendProducer(out, version, id, e, end)
 		return true
 	}
+	share := func(part storage.Part) {
+		endPart()
+		parts = append(parts, part)
+	}
 	var scratch producerEntry
 	for sl := range ps.slotsFrom(math.MinInt64) {
-		if isShared(sl) {
-			endPart()
-			parts = append(parts, sl.run.part)
-		} else if sl.maxBytes(end) > 0 {
+		switch {
+		case isShared(sl):
+			share(sl.run.part)
+		case sl.maxBytes(end) == 0:
+		case sl.run != nil && ps.isCurrent(sl.run, version):
+			sl.run.divide(end, &scratch, share, appendProducer)
+		default:
 			sl.each(math.MinInt64, &scratch, appendProducer)
 		}
 	}
