@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
@@ -40,6 +41,25 @@ func startWithoutNode3(c *testcluster.Cluster) {
 	c.Start()
 	c.AwaitPartition("orders", 0, func(p kadm.PartitionDetail) bool { return len(p.ISR) == 2 && p.Leader != 3 })
 	c.Nodes = all
+}
+
+// awaitHighWatermark waits for the high watermark of orders-0. It asks only the leader, since other nodes may be paused.
+func awaitHighWatermark(t *testing.T, client *kgo.Client, leader *testcluster.Node, want int64) {
+	t.Helper()
+	latest := kmsg.NewListOffsetsRequestTopicPartition()
+	latest.Timestamp = -1
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "orders", Partitions: []kmsg.ListOffsetsRequestTopicPartition{latest}}}
+	testcluster.Await(t, func() error {
+		resp, err := req.RequestWith(t.Context(), client.Broker(int(leader.ID)))
+		if err != nil {
+			return err
+		}
+		if p := resp.Topics[0].Partitions[0]; p.Offset != want {
+			return fmt.Errorf("the high watermark is %d (error code %d), want %d", p.Offset, p.ErrorCode, want)
+		}
+		return nil
+	})
 }
 
 // runAdvice runs the command that a pattern finds in an advice, as a shell does.
@@ -109,18 +129,23 @@ func TestLateReplicaAfterARestoredDisk(t *testing.T) {
 		t.Run(fmt.Sprint("knows the commit: ", knowsCommit), func(t *testing.T) {
 			c, want := newQuorumTopic(t)
 			restored, late := c.Nodes[0], c.Nodes[2]
-			client := c.Client(kgo.DefaultProduceTopic("orders"))
+			client := c.Client(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(), kgo.DefaultProduceTopic("orders"))
 			must(t, client.ProduceSync(t.Context(), kgo.StringRecord("replicated")).FirstErr())
+			awaitHighWatermark(t, client, late, 11)
 			c.Nodes[1].Pause()
 			restored.Pause()
-			backup := copyDir(t, restored)
+			must(t, client.ProduceSync(t.Context(), kgo.StringRecord("committed")).FirstErr())
+			late.Pause()
+			backup, beforeCommit := copyDir(t, restored), copyDir(t, late)
+			late.Resume()
 			restored.Resume()
-			must(t, client.ProduceSync(t.Context(), kgo.StringRecord("acknowledged")).FirstErr())
+			awaitHighWatermark(t, client, late, 12)
 			restored.Kill()
 			c.Nodes[1].Kill()
 			resume := late.Resume
 			if late.Pause(); !knowsCommit {
 				late.Kill()
+				restoreDir(t, late, beforeCommit) // as after a crash before the high watermark is saved
 				resume = late.Start
 			}
 			restoreDir(t, restored, backup)
@@ -134,7 +159,7 @@ func TestLateReplicaAfterARestoredDisk(t *testing.T) {
 					"pawl produce orders --json --brokers %s", late.Dir, c.Addrs()[0]), ".+")
 			}
 			awaitHealthy(t, c)
-			expectValues(t, c, "orders", append(want, "replicated", "acknowledged"))
+			expectValues(t, c, "orders", append(want, "replicated", "committed"))
 		})
 	}
 }
