@@ -84,7 +84,7 @@ func (s *Set) Sizing() (string, error) {
 	if needed := s.roundsNeeded(ProductionRow); cpu.Rounds < needed {
 		return "", fmt.Errorf("the row %s has %d clean rounds, and needs %d", ProductionRow, cpu.Rounds, needed)
 	}
-	return SizingHeader + fmt.Sprintf("| %.0f | %.1f | %.0f |\n", rate, cpu.Median*rate/1000/nodes, figure(PeakMiB).Median/nodes), nil
+	return SizingHeader + fmt.Sprintf("| %.0f | %.2f | %.0f |\n", rate, cpu.Median*rate/1000/nodes, figure(PeakMiB).Median/nodes), nil
 }
 
 // maxCPUGrowth is the ratio to the baseline's CPU time that CheckCPU tolerates.

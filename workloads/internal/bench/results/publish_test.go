@@ -40,7 +40,7 @@ func TestOnlyCleanRoundsArePublished(t *testing.T) {
 
 func TestSizing(t *testing.T) {
 	got, err := newSet().addRounds(ProductionRow, 20, 1, 0).Sizing()
-	want := SizingHeader + "| 20 | 0.4 | 120 |\n"
+	want := SizingHeader + "| 20 | 0.40 | 120 |\n"
 	if got != want {
 		t.Errorf("got %v:\n%s\nwant:\n%s", err, got, want)
 	}
