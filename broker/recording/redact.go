@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -35,6 +36,12 @@ func appendRedacted(b []byte, m message) []byte {
 					p.Records = make([]byte, len(p.Records))
 				}
 			})
+		})
+		return redacted.AppendTo(b)
+	case *kmsg.ProduceResponse: // the reason why a record is invalid may quote it
+		redacted := *m
+		redacted.Topics = cloneAndEdit(m.Topics, func(t *kmsg.ProduceResponseTopic) {
+			t.Partitions = cloneAndEdit(t.Partitions, redactReasons)
 		})
 		return redacted.AppendTo(b)
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
@@ -90,6 +97,24 @@ func appendRedacted(b []byte, m message) []byte {
 	return m.AppendTo(b)
 }
 
+func redactReasons(p *kmsg.ProduceResponseTopicPartition) {
+	if p.ErrorCode != kerr.InvalidRecord.Code {
+		return
+	}
+	p.ErrorMessage = zeroed(p.ErrorMessage)
+	p.ErrorRecords = cloneAndEdit(p.ErrorRecords, func(r *kmsg.ProduceResponseTopicPartitionErrorRecord) {
+		r.ErrorMessage = zeroed(r.ErrorMessage)
+	})
+}
+
+// zeroed returns as many zeros as text has bytes, or nil for nil.
+func zeroed(text *string) *string {
+	if text == nil {
+		return nil
+	}
+	return new(string(make([]byte, len(*text))))
+}
+
 func mayHaveSecrets(key kmsg.Key) bool {
 	return key == kmsg.AlterUserSCRAMCredentials || key == kmsg.AlterConfigs || key == kmsg.IncrementalAlterConfigs || key == kmsg.AlterPartitionAssignments
 }
@@ -110,8 +135,8 @@ func redactSetting(name string, value *string) *string {
 		return value
 	}
 	for _, part := range []string{"password", "secret", "jaas", "keystore.key", "certificate", "scram", "webhook", "alertmanager"} {
-		if value != nil && strings.Contains(name, part) {
-			return new(string(make([]byte, len(*value))))
+		if strings.Contains(name, part) {
+			return zeroed(value)
 		}
 	}
 	return value

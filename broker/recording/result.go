@@ -127,7 +127,11 @@ func (c *coder) schemaReport(p **job.SchemaReport) {
 	})
 	list(c, &(*p).Rejected, func(r *job.RejectedRecord) {
 		number(c, &r.Index)
-		c.text(&r.Reason)
+		if c.decoding {
+			c.text(&r.Reason)
+		} else {
+			c.text(zeroed(&r.Reason)) // it may quote the record
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package recording
 
 import (
 	"bytes"
+	"encoding/binary"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +24,12 @@ func TestSchemaValidationIsReplayed(t *testing.T) {
 	d.request(r)
 	d.step(broker.Shutdown{})
 	d.run()
-	if !bytes.Contains(bytes.Join(written, nil), []byte("schema id 7: not registered")) {
+	const reason = "value: schema id 7: not registered under subject t-value"
+	recorded := bytes.Join(written, nil)
+	if bytes.Contains(recorded, []byte("not registered")) {
+		t.Error("the reason, which may quote the record, is recorded")
+	}
+	if !bytes.Contains(recorded, append(binary.AppendVarint(nil, int64(len(reason))), make([]byte, len(reason))...)) {
 		t.Error("the batch was not rejected")
 	}
 	if o, err := written.replay(); err != nil || o.End != "the node shut down cleanly" {

@@ -389,8 +389,8 @@ func (d *deadLetterWriter) produceError(resp kmsg.Response, queue *metadata.Topi
 	switch result := &produced.Topics[0].Partitions[0]; {
 	case result.ErrorCode == wire.CodeNone:
 		return nil
-	case result.ErrorCode == kerr.InvalidRecord.Code && result.ErrorMessage != nil: // checkBatch has ruled out a missing key
-		return d.contentError(queue, *result.ErrorMessage)
+	case result.ErrorCode == kerr.InvalidRecord.Code: // checkBatch has ruled out a missing key
+		return d.contentError(queue)
 	case result.ErrorMessage != nil:
 		return errors.New(*result.ErrorMessage)
 	default:
@@ -398,9 +398,10 @@ func (d *deadLetterWriter) produceError(resp kmsg.Response, queue *metadata.Topi
 	}
 }
 
-// contentError explains an INVALID_RECORD, and advises the default of each setting that may have caused it.
-func (d *deadLetterWriter) contentError(queue *metadata.Topic, message string) error {
-	cause, flags := fmt.Sprintf("topic %s rejects a dead letter: %s", queue.Name, message), ""
+// contentError explains an INVALID_RECORD, and advises the default of each setting that may have caused it. It omits
+// the leader's message, which may quote the record, since the error reaches logs, health and recordings.
+func (d *deadLetterWriter) contentError(queue *metadata.Topic) error {
+	cause, flags := fmt.Sprintf("topic %s rejects a dead letter as an invalid record", queue.Name), ""
 	for _, def := range metadata.TopicConfigs() {
 		if def.Traits.DeadLetters == setting.LimitsContent && d.m.broker.TopicValue(queue.Configs, def.Name) != def.Default {
 			flags += fmt.Sprintf(" --set %s=%s", def.Name, def.Default)
