@@ -2,6 +2,29 @@
 # A three-node cluster without authentication, for Kubernetes 1.28 or later.
 # Set the image, then apply the file to any namespace. Clients use pawl:9092.
 # Unlike the chart, it prefers separate hosts but does not require them; see docs/operations/kubernetes.md.
+# If your own NetworkPolicies isolate the pods, remove the one below, which admits everyone to the client ports.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: pawl-peers
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: pawl
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 9093}]
+      from:
+        - podSelector: {matchLabels: {app.kubernetes.io/name: pawl}}
+        - podSelector: {matchLabels: {pawl/job-of: pawl}}
+    # Every other port stays open. The nodes' own are also listed singly, for network plugins that ignore endPort.
+    - ports:
+        - {port: 1, endPort: 9092}
+        - {port: 9094, endPort: 65535}
+        - {port: 9092}
+        - {port: 9094}
+        - {port: 9644}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -42,7 +65,7 @@ kind: StatefulSet
 metadata:
   name: pawl
   annotations:
-    pawl/rollout: "d5e55db6b0bc36a554c3dcc4061a27dfd5f1ff2634317cfdba5745375f5d9c80"
+    pawl/rollout: "d86ce6ecf6a6156b3f7cd0227dcfea9bb6d9235ee76238671d339f60d89f9658"
 spec:
   serviceName: pawl-nodes
   replicas: 3
@@ -118,6 +141,9 @@ spec:
               value: "0.0.0.0:9093"
             - name: PAWL_TRASH_RETENTION_MS
               value: "86400000"
+            # Lets a pod start while others still enforce ACLs, as in a rollback. An empty value overrides no other.
+            - name: PAWL_AUTHORIZER_CLASS_NAME
+              value: ""
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: peer, containerPort: 9093}

@@ -76,6 +76,10 @@ sasl:
   # Enables SCRAM-SHA-512 and ACLs. Needs tls.secret.
   secret: ""
 
+# Without tls.secret, a NetworkPolicy closes the peer port 9093 to all pods but the release's, and leaves the other ports open.
+# Turn it off if your own policies isolate the pods and you render with helm template, which cannot see them.
+networkPolicy: {enabled: true}
+
 # The schema registry on port 8081 of the Service, and the HTTP proxy on port 8082.
 registry: {enabled: false}
 proxy: {enabled: false}

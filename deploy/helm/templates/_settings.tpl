@@ -106,6 +106,12 @@ super.users: User:admin
 - name: {{ include "pawl.variable" $key }}
   value: {{ quote $value }}
 {{- end }}
+{{- $inEnv := regexMatch "_(AUTHORIZER_CLASS_NAME|SUPER_USERS)" (toJson .Values.env) }}
+{{- if not (or $inEnv (hasKey $settings "authorizer.class.name") (hasKey $settings "super.users")) }}
+# Lets a pod start while others still enforce ACLs, as in a rollback. An empty value overrides no other.
+- name: PAWL_AUTHORIZER_CLASS_NAME
+  value: ""
+{{- end }}
 {{- range .Values.env }}
   {{- if has (regexReplaceAll "^(KAFKA_CFG|KAFKA|PAWL)_(PAWL_)?" .name "PAWL_") $taken }}
     {{- fail (printf "env: the chart or config already controls %s; remove it" .name) }}

@@ -157,7 +157,7 @@ func TestKubernetesFailedRollback(t *testing.T) {
 // A failed installation also leaves no deployed revision, and Helm need not keep its revisions in Secrets.
 func TestKubernetesHelmHistory(t *testing.T) {
 	r := newRelease(t)
-	r.run(t, `kubectl create role editor --verb '*' --resource configmaps,services,pods,pods/log,statefulsets,jobs,poddisruptionbudgets
+	r.run(t, `kubectl create role editor --verb '*' --resource configmaps,services,pods,pods/log,statefulsets,jobs,poddisruptionbudgets,networkpolicies
 		kubectl create rolebinding editor --role editor --user editor`)
 	const asEditor = "export HELM_DRIVER=configmap HELM_KUBEASUSER=editor;"
 	r.wantFailure(t, asEditor+"helm install pawl deploy/helm --wait --timeout 1s --set replicas=1,voters=1"+quick+typo, "INSTALLATION FAILED")

@@ -2,11 +2,13 @@ package packaging
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
 	"sigs.k8s.io/yaml"
 )
@@ -18,6 +20,7 @@ const (
 
 // manifest holds the objects of one cluster, except those for monitoring.
 type manifest struct {
+	network  networking.NetworkPolicy
 	services map[string]core.Service // by name
 	budget   policy.PodDisruptionBudget
 	set      apps.StatefulSet
@@ -35,6 +38,8 @@ func parseManifest(t *testing.T, text string) manifest {
 			m.services[service.Name] = service
 		case "PodDisruptionBudget":
 			check(t, yaml.UnmarshalStrict([]byte(document), &m.budget))
+		case "NetworkPolicy":
+			check(t, yaml.UnmarshalStrict([]byte(document), &m.network))
 		case "StatefulSet":
 			check(t, yaml.UnmarshalStrict([]byte(document), &m.set))
 		}
@@ -56,6 +61,31 @@ func TestRestartedPodHasTimeToCatchUp(t *testing.T) {
 	probe := node.ReadinessProbe
 	if probe.HTTPGet.Path != "/ready?in-sync" {
 		t.Errorf("with the probe %s, a pod is ready while it is out of sync", probe.HTTPGet.Path)
+	}
+}
+
+func TestOnlyTheReleaseReachesThePeerPort(t *testing.T) {
+	m := loadManifest(t)
+	pod := m.set.Spec.Template
+	if !maps.Equal(m.network.Spec.PodSelector.MatchLabels, pod.Labels) {
+		t.Fatalf("the policy selects %v", m.network.Spec.PodSelector)
+	}
+	admits := func(labels map[string]string, port int32) bool {
+		return slices.ContainsFunc(m.network.Spec.Ingress, func(rule networking.NetworkPolicyIngressRule) bool {
+			hasPort := slices.ContainsFunc(rule.Ports, func(p networking.NetworkPolicyPort) bool {
+				return p.Port.IntVal == port || p.EndPort != nil && p.Port.IntVal <= port && port <= *p.EndPort
+			})
+			hasPeer := slices.ContainsFunc(rule.From, func(p networking.NetworkPolicyPeer) bool { return maps.Equal(p.PodSelector.MatchLabels, labels) })
+			return hasPort && (hasPeer || len(rule.From) == 0)
+		})
+	}
+	for _, port := range pod.Spec.Containers[0].Ports {
+		if got, want := admits(map[string]string{"app": "other"}, port.ContainerPort), port.Name != "peer"; got != want {
+			t.Errorf("another pod reaches the port %s: %v", port.Name, got)
+		}
+		if !admits(pod.Labels, port.ContainerPort) || !admits(map[string]string{"pawl/job-of": "pawl"}, port.ContainerPort) {
+			t.Errorf("a node or a Job does not reach the port %s", port.Name)
+		}
 	}
 }
 
