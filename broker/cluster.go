@@ -28,7 +28,8 @@ type cluster struct {
 	knownPeers        membership.KnownPeers // addresses of nodes that may not be registered
 	handover          handover
 
-	partitionsOpen bool // the local replicas are open, and each metadata change is applied to them
+	authorizerChecked bool // checkAuthorizer has made its final decision
+	partitionsOpen    bool // the local replicas are open, and each metadata change is applied to them
 	// joinRecords is nil unless the node is giving up its metadata quorum to join a recovered one. It then
 	// holds the records that are being written in place of the metadata log.
 	joinRecords [][]byte

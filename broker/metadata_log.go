@@ -63,6 +63,13 @@ func (n *Node) flushController() bool {
 	}
 
 	n.publishMetadata(now)
+	if len(out.Deltas) > 0 {
+		if err := n.checkAuthorizer(); err != nil {
+			c.membershipOut.Joined = false // so that it opens no partition
+			n.stop(err)
+			return true
+		}
+	}
 	if out.Leader != nil {
 		n.controllerChanged(*out.Leader, now)
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -51,13 +52,15 @@ type cluster interface {
 // newSite returns a site without TLS. users authenticates and authorizes the callers.
 func newSite(b *standalone.Broker, cfg Config, users access.Authority, log *slog.Logger) *site {
 	self := b.Identity()
-	hosts := append([]string{self.Host}, cfg.AllowedHosts...)
+	machine, _ := os.Hostname() // it often resolves to loopback, for a scraper on the same machine
+	hosts := append([]string{self.Host, machine}, cfg.AllowedHosts...)
 	for _, listener := range b.Security().Listeners {
 		hosts = append(hosts, listener.AdvertisedHost)
 	}
 	s := &site{broker: b, cluster: b, cfg: cfg, log: log}
 	s.guard = access.NewGuard(access.Config{
 		LoginRequired: loginRequired(cfg, b),
+		LoginNeedsTLS: b.Security().HTTPLoginNeedsTLS(),
 		AllowedHosts:  hosts,
 		CookieName:    fmt.Sprintf("pawl_session_%d", self.Node),
 		ClientOptions: func(principal, host string) []kgo.Opt { return s.cluster.ClientOptionsFor(principal, host) },
@@ -131,7 +134,7 @@ func (s *site) listen(kind listenerKind, addr string, handler http.Handler) (*ht
 	}
 	login := loginRequired(s.cfg, s.broker)
 	s.log.Info(kind.name+" listening", slog.String("listener", server.Addr), slog.String("url", scheme+"://"+server.Addr+"/"), slog.Bool("login", login))
-	kind.warnIfOpen(s.log, connections.Addr().(*net.TCPAddr), login, s.cfg.TLS)
+	kind.warnIfOpen(s.log, connections.Addr().(*net.TCPAddr), login, s.cfg.TLS || s.broker.Security().HTTPLoginNeedsTLS())
 	return server, nil
 }
 

@@ -54,6 +54,11 @@ func (c *Controller) createACLs(image metadata.Image, req *kmsg.CreateACLsReques
 	if err := c.checkACLSupport(image); err != nil {
 		return Result{Response: wire.ErrorResponse(req, err)}
 	}
+	if _, lacking := image.Authorizers(); len(lacking) > 0 {
+		err := fmt.Errorf("%w: node %d would not enforce the ACLs; restart it with %s first",
+			metadata.ErrSecurityDisabled, lacking[0], metadata.AuthorizerConfig)
+		return Result{Response: wire.ErrorResponse(req, err)}
+	}
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
 	var records []metadata.Record
 	for _, creation := range req.Creations {

@@ -99,7 +99,9 @@ func TestNewKeyChangesTheHMACs(t *testing.T) {
 	token, _ := createToken(n, nodes)
 	n.stop()
 	var err error
-	n.cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: "delegation.token.secret.key", Value: "new"}})
+	n.cfg.Node.Broker, err = metadata.NewBrokerConfig([]metadata.Config{
+		{Name: "delegation.token.secret.key", Value: "new"}, {Name: metadata.AuthorizerConfig, Value: n.cfg.Node.Broker.Text(metadata.AuthorizerConfig)},
+	})
 	check(t, err)
 	start(n)
 	awaitReady(n)

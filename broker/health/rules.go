@@ -32,6 +32,7 @@ const (
 	Corruption         Kind = "corruption"
 	ReplicaDiverged    Kind = "replica-diverged"
 	RemoteLogFailing   Kind = "remote-log-failing"
+	Unprotected        Kind = "unprotected"
 	ObjectStoreFailing Kind = "object-store-failing"
 	StoreShared        Kind = "store-shared"
 	ObjectsKept        Kind = "objects-kept"
@@ -117,6 +118,7 @@ func DefaultRules() []Rule {
 		{Kind: ReplicaDiverged, Severity: Critical, Doc: "a follower has committed records that its leader lacks"},
 		{Kind: RemoteLogFailing, Severity: Critical, ForMs: 30 * second, Doc: "an object of a tiered partition cannot be read or written"},
 		{Kind: RequestsFailing, Severity: Critical, ForMs: 30 * second, Doc: "requests keep failing or waiting"},
+		{Kind: Unprotected, Severity: Critical, ForMs: minute, Doc: "a node gives access that the cluster's logins or ACLs should prevent"},
 		{Kind: ObjectStoreFailing, ForMs: minute, Threshold: 10, Unit: "seconds", Doc: "a node's requests to the object store are rejected, or have failed for the threshold"},
 		{Kind: VoterSilent, ForMs: minute, Doc: "a voter of the metadata quorum is unreachable"},
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},

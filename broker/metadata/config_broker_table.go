@@ -16,7 +16,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "allow.everyone.if.no.acl.found", Type: BooleanConfig, Default: "false", ReadOnly: true, agreement: agreement{notShared, preferring("false"), ""},
 		Doc: "Whether the authorizer allows everything on a resource that has no ACL."},
 	{Name: "authorizer.class.name", Type: StringConfig, Check: checkAuthorizerClass, ReadOnly: true, agreement: agreement{notShared, greaterText, ""},
-		Doc: "org.apache.kafka.metadata.authorizer.StandardAuthorizer enforces ACLs. Set it on every node. If empty, every client may do everything."},
+		Doc: "org.apache.kafka.metadata.authorizer.StandardAuthorizer enforces ACLs. Without it, every client may do everything. A broker that lacks it does not start while another node has it, unless it is set to an empty value."},
 	{Name: "auto.create.topics.enable", Type: BooleanConfig, Default: "true", ReadOnly: true,
 		Doc: "Whether a Metadata request for an unknown topic creates it."},
 	{Name: "auto.leader.rebalance.enable", Type: BooleanConfig, Default: "true", ReadOnly: true,

@@ -48,6 +48,14 @@ func (n *Node) HTTPLogins() (sasl, certificate bool) {
 	return sasl, certificate
 }
 
+// HTTPLoginNeedsTLS reports whether credentials must not cross the network to the HTTP server in plaintext. That is so
+// if every listener that accepts them has TLS, unless pawl.http.tls is explicitly false.
+func (n *Node) HTTPLoginNeedsTLS() bool {
+	isPlaintext := func(l *Listener) bool { return !l.Protocol.TLS() }
+	optedOut := strings.EqualFold(strings.TrimSpace(n.options.Properties["pawl.http.tls"]), "false")
+	return !optedOut && !slices.ContainsFunc(n.httpListeners(), isPlaintext)
+}
+
 // CheckPassword accepts a password that suffices for a client to log in by PLAIN or SCRAM.
 // With SCRAM it takes milliseconds of CPU time.
 func (n *Node) CheckPassword(user, password string) (Identity, error) {

@@ -53,6 +53,9 @@ type Options struct {
 type Node struct {
 	Listeners []*Listener // in the order of Options.Listeners
 	Peer      *Peer
+	// OpenPeerPort is set if clients authenticate, but the peer listener admits anyone without a setting that says so.
+	// It names the setting to add.
+	OpenPeerPort error
 
 	options Options
 	httpTLS *TLS // nil unless pawl.http.tls is set
@@ -125,13 +128,16 @@ func (n *Node) configurePeer(controllerListener, interBrokerListener string, pro
 	if err := n.Peer.configurePlaintextControllers(nodeSettings, hasMixedListeners, options); err != nil {
 		return err
 	}
-	// The peer listener bypasses ACLs. If clients authenticate and ACLs are enforced, it may be plaintext
-	// only because the configuration says so, and not by default.
+	// The peer listener bypasses logins and ACLs. If clients authenticate, it may be plaintext only because the
+	// configuration says so, and not by default.
 	_, hasExplicitProtocol := options.Properties.Protocol(chosenListener)
-	enforcesACLs := n.Authenticates() && nodeSettings.get("authorizer.class.name") != ""
-	if options.Clustered && enforcesACLs && !hasExplicitProtocol {
-		return nodeSettings.errorf("listener.security.protocol.map",
-			"an open peer listener bypasses ACLs; give %s a secure protocol, or PLAINTEXT to accept that", chosenListener)
+	if options.Clustered && n.Authenticates() && !hasExplicitProtocol {
+		n.OpenPeerPort = nodeSettings.errorf("listener.security.protocol.map",
+			"an open peer listener bypasses logins and ACLs; add %s:SSL or another secure protocol, or %[1]s:PLAINTEXT to accept that", chosenListener)
+	}
+	// No release has started with ACLs and such a listener, so this error locks no node out after an upgrade.
+	if nodeSettings.get("authorizer.class.name") != "" {
+		return n.OpenPeerPort
 	}
 	return nil
 }

@@ -229,6 +229,12 @@ func (b *Broker) hostReport() (r health.HostReport) {
 	if b.peers.client != nil {
 		r.PeerFailures = b.peers.client.Failures()
 	}
+	if b.security.OpenPeerPort != nil {
+		r.Problems = append(r.Problems, health.Problem{Kind: health.Unprotected,
+			Text: "anyone who reaches its peer port can join the cluster and read all records", Cause: "clients must log in, but nodes need not",
+			NextStep: "add CONTROLLER:SSL to listener.security.protocol.map in the steps of \"Securing a running cluster\" " +
+				"(docs/operations/security.md), or CONTROLLER:PLAINTEXT to accept that"})
+	}
 	stores := b.Security().Certificates()
 	for i, c := range stores {
 		store := fmt.Sprintf("the %s of listener %s", c.Store, c.Listener)

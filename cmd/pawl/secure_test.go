@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -87,4 +88,14 @@ func TestCommandsOnSecureCluster(t *testing.T) {
 			t.Errorf("pawl %s: %v, want a failure with %q:\n%s%s", args, err, want, out, stderr)
 		}
 	}
+}
+
+func TestDevStartsWithoutSecureAfterARunWithIt(t *testing.T) {
+	dir := t.TempDir()
+	secured := develop(t, 3, "--secure", "--data-dir", dir)
+	secured.cmd.Process.Signal(syscall.SIGTERM)
+	if err := secured.cmd.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	develop(t, 3, "--data-dir", dir).ok("", "topic", "create", "orders", "--replication-factor", "3")
 }

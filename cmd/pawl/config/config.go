@@ -285,8 +285,10 @@ func (l *loader) store(s setting) error {
 				return fmt.Errorf("%s: %w: %w", s.source, metadata.ErrInvalidConfig, err)
 			}
 		}
-		if s.value == "" && def.Default == "" {
-			return nil // an empty value stands for the missing default
+		// An empty value stands for the missing default. An empty authorizer also declines ACLs, but replaces no other.
+		declinesACLs := s.key == metadata.AuthorizerConfig && l.value(s.key) == ""
+		if s.value == "" && def.Default == "" && !declinesACLs {
+			return nil
 		}
 		if err := def.Validate(s.value); err != nil {
 			return fmt.Errorf("%s: %w", s.source, err)
@@ -325,6 +327,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 		return Serve{}, err
 	}
 	l.resolveCordon()
+	l.deferAuthorizer()
 	// The broker core gets the keys that it defines, except for passwords, private keys and certificates.
 	var brokerKeys []metadata.Config
 	for _, key := range slices.Sorted(maps.Keys(l.values)) {
@@ -354,12 +357,12 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	s.HTTPFallback = !explicitHTTP && l.value(metadata.RoleConfig) != ""
 	l.readImageClusterID(&s)
 
-	// All of these run, in order, and the first error is returned. rejectUnsafeSettings must come last, because
-	// the earlier steps add to l.unsafeSettings.
+	// All of these run, in order, and the first error is returned. rejectUnsafeSettings must follow each step that
+	// adds to l.unsafeSettings.
 	if err := cmp.Or(l.checkSecurity(), l.checkIgnoredSecurity(&s), l.readQuorum(&s), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
-	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s), l.checkPorts(&s)); err != nil {
+	if err := cmp.Or(l.readSecurity(&s), l.checkHTTPServices(&s), l.checkPorts(&s), l.rejectUnsafeSettings(&s)); err != nil {
 		return Serve{}, err
 	}
 

@@ -110,6 +110,7 @@ func (l *loader) rejectUnsafeSettings(s *Serve) error {
 		return fmt.Errorf("%w: %s", ErrUnsupported, l.unsafeSettings[0])
 	}
 	l.warnings = append(l.warnings, l.unsafeSettings...)
+	l.unsafeSettings = nil
 	return nil
 }
 

@@ -144,6 +144,9 @@ func (l *loader) readSecurity(s *Serve) error {
 	}
 	l.warnings = append(l.warnings, warnings...)
 	l.warnOfUnprefixedJAAS()
+	if node.OpenPeerPort != nil {
+		l.unsafeSettings = append(l.unsafeSettings, node.OpenPeerPort.Error())
+	}
 
 	// If the peer listener is secure and no client listener is configured, a default plaintext client
 	// listener would bypass that security. So the node gets no client listener, which is an error unless it

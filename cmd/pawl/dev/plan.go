@@ -113,6 +113,10 @@ func serveArgs(nodes []node, i int, set []string) []string {
 		if n.proxyTarget != "" {
 			args = append(args, "--peer-advertise", n.Peers)
 		}
+		// All nodes have the same settings, but an earlier run may have registered them with an authorizer.
+		if n.configFile == "" && !slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "super.users=") }) {
+			args = append(args, "--set", "authorizer.class.name=")
+		}
 		for _, d := range replicationDefaults(len(nodes)) {
 			args = append(args, "--set", d)
 		}

@@ -76,7 +76,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 			if err == nil {
 				linger()
 			}
-			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) {
+			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) || errors.Is(err, broker.ErrMissingAuthorizer) {
 				return cli.Usage("%v", err)
 			}
 			return err

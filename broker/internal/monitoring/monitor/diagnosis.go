@@ -94,6 +94,7 @@ func diagnose(v *view, limit int) *diagnosis {
 	d.add(failedMirrors(v)...)
 	heldRetentions(d)
 	d.add(differingDefaults(v.Image)...)
+	d.add(unenforcedACLs(v.Image)...)
 	var symptoms []symptom
 	for b := range v.Image.Brokers() {
 		// logDirs is nil for a node with one data directory, whose disk is checked as a whole.

@@ -58,6 +58,8 @@ type Authority interface {
 // Config configures a Guard.
 type Config struct {
 	LoginRequired bool
+	// LoginNeedsTLS limits the logins of plaintext connections to loopback.
+	LoginNeedsTLS bool
 	// AllowedHosts are the DNS names, besides localhost, that anonymous callers may
 	// have in the Host header. "*" allows any.
 	AllowedHosts []string
@@ -128,6 +130,9 @@ func (g *Guard) Identify(r *http.Request) (Caller, error) {
 // header or certificate is an error, but an invalid session cookie is ignored. A request without
 // credentials is anonymous, unless login is required.
 func (g *Guard) authenticate(r *http.Request) (principal string, method AuthMethod, err error) {
+	if err := g.checkTransport(r); err != nil {
+		return "", "", err
+	}
 	// Without login the header is ignored: it may be meant for a reverse proxy.
 	if c, ok := parseAuthorization(r); ok && g.cfg.LoginRequired {
 		id, err := g.checkCredentials(r, c)
@@ -150,6 +155,16 @@ func (g *Guard) authenticate(r *http.Request) (principal string, method AuthMeth
 		return "", "", Errorf(http.StatusUnauthorized, "authentication is required")
 	}
 	return anonymousPrincipal, Anonymous, nil
+}
+
+// checkTransport rejects a request whose credentials and response would cross the network in plaintext. The status is not
+// 401, which would make the client send its password.
+func (g *Guard) checkTransport(r *http.Request) error {
+	if g.cfg.LoginRequired && g.cfg.LoginNeedsTLS && r.TLS == nil && !remoteAddr(r).IsLoopback() {
+		return Errorf(http.StatusForbidden, "this node's clients use TLS, so a login from another machine needs HTTPS: "+
+			"set pawl.http.tls=true, or pawl.http.tls=false to accept plaintext, as behind a proxy that ends TLS")
+	}
+	return nil
 }
 
 // credentials are a token, or else a user and a password.
@@ -207,9 +222,13 @@ func (g *Guard) checkAddress(r *http.Request) error {
 	return nil
 }
 
-// RequireClusterDescribe admits callers with DESCRIBE on the cluster.
+// RequireClusterDescribe admits callers with DESCRIBE on the cluster. Scrapers address a node by any name, so the Host
+// header is checked only on loopback, where a browser reaches a port that is closed to the network.
 func (g *Guard) RequireClusterDescribe(next http.Handler) http.Handler {
 	return withCheck(next, func(r *http.Request) error {
+		if err := g.CheckHost(r); err != nil && remoteAddr(r).IsLoopback() {
+			return err
+		}
 		caller, err := g.Identify(r)
 		if err != nil {
 			return err

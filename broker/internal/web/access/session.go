@@ -92,6 +92,10 @@ func (g *Guard) Login(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, Errorf(http.StatusBadRequest, "login is not enabled on this node"))
 		return
 	}
+	if err := g.checkTransport(r); err != nil {
+		WriteError(w, err)
+		return
+	}
 	var c credentials
 	err := json.NewDecoder(textfile.NewReader(http.MaxBytesReader(w, r.Body, maxLoginBytes))).Decode(&c)
 	hasUser, hasToken := c.User != "", c.Token != ""

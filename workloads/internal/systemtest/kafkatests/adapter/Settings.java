@@ -30,7 +30,7 @@ final class Settings {
         if (node.hasAuthorizer()) {
             settings.merge("super.users", "User:" + Listeners.SUPER_USER, (others, own) -> others + ";" + own);
         } else {
-            settings.remove("authorizer.class.name");
+            settings.put("authorizer.class.name", ""); // as in Kafka, whatever super.users and the other nodes say
         }
         settings.put("log.dirs", String.join(",", node.logDirs()));
         settings.remove("log.dir");
