@@ -145,6 +145,9 @@ func (c Config) Validate() error {
 		return fmt.Errorf("lease of %v, want at most %v, after which the controller may fence the broker",
 			c.Membership.Lease, controller.LongestLease)
 	}
+	if _, isSet := c.Broker.StaticValue("pawl.offsets.max.abandoned.groups"); isSet && c.Broker.Int("offsets.retention.minutes") > 0 {
+		return fmt.Errorf("pawl.offsets.max.abandoned.groups has no effect with offsets.retention.minutes=%d; remove one of them", c.Broker.Int("offsets.retention.minutes"))
+	}
 	if err := c.validateDirs(); err != nil {
 		return err
 	}

@@ -14,12 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/admin"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 )
 
 func TestMetricsOfGroups(t *testing.T) {
 	cfg := standalone.DefaultConfig(1)
 	cfg.DataDir, cfg.Listen = t.TempDir(), "127.0.0.1:0"
+	cfg.Node.Broker, _ = metadata.NewBrokerConfig([]metadata.Config{{Name: "offsets.retention.minutes", Value: "10080"}})
 	b, err := standalone.Start(cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)

@@ -164,9 +164,12 @@ func (r *runtimeShard) Describe(id string, withOffsets bool) (telemetry.Group, b
 	return g, r.Shard.Lookup(id) != nil || r.Shard.Offsets.Has(id)
 }
 
-// Survey implements census.GroupShard.
+// Survey implements census.GroupShard. It leaves out abandoned groups, which would raise alerts for ever.
 func (r *runtimeShard) Survey(sweep *component.Sweep, budget *component.Budget, visit func(string, string, int, record.Timestamp)) bool {
 	return sweep.Advance(&r.Shard.IDs, budget, func(id string) bool {
+		if r.groups.offsets.IsAbandoned(id) {
+			return true
+		}
 		summary := r.Shard.LookupOrSimple(id).Summary()
 		activeAt := r.groups.offsets.LastCommit(id)
 		if n := len(summary.Rebalances); n > 0 {

@@ -92,12 +92,15 @@ func ChangeTrash(before, after Trash) []Effect {
 	return []Effect{{Kind: LessDurable, Subject: "every topic", Reason: fmt.Sprintf("later deletions can be undone for %v instead of %v", after, before)}}
 }
 
-// ChangeOffsetsRetention returns the effects of changing offsets.retention.minutes.
+// ChangeOffsetsRetention returns the effects of changing offsets.retention.minutes, of which -1 is the longest.
 func ChangeOffsetsRetention(before, after int64) []Effect {
-	if after >= before {
+	if uint64(after) >= uint64(before) {
 		return nil
 	}
 	reason := fmt.Sprintf("their committed offsets are deleted after %d minutes instead of %d", after, before)
+	if before < 0 {
+		reason = fmt.Sprintf("their committed offsets are deleted after %d minutes instead of being kept", after)
+	}
 	return []Effect{{Kind: Irreversible, Subject: "idle groups", Reason: reason}}
 }
 

@@ -56,7 +56,10 @@ func (s *syncer) syncGroups() error {
 	if s.renews && cmp.Or(err, endsErr, listErr) == nil {
 		const renewalsPerRetention = 10
 		minutes, _ := strconv.Atoi(s.destSettings[offsetRetentionSetting])
-		s.memory.renewAt = s.env.Now().Add(time.Duration(min(minutes, 24*60)) * time.Minute / renewalsPerRetention)
+		if minutes < 0 || minutes > 24*60 {
+			minutes = 24 * 60
+		}
+		s.memory.renewAt = s.env.Now().Add(time.Duration(minutes) * time.Minute / renewalsPerRetention)
 	}
 	if listErr == nil {
 		s.noteLocalOffsets(groups, localGroups)

@@ -22,7 +22,8 @@ func (s *Store) OffsetStats() OffsetStats { return s.cleanup.stats }
 
 // offsetCleanup is the transient state for deleting expired and orphaned offsets.
 type offsetCleanup struct {
-	stats OffsetStats
+	stats     OffsetStats
+	checkedAt record.Timestamp // the time of the last expiry check, or of the load
 
 	orphans component.Sweep
 	// sweeping is what the current pass of orphans looks for, and queued what the next will.
@@ -76,7 +77,7 @@ func (s *Store) StartGroup(id string, at shard.Moment, _ *shard.Out) {
 // Start deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
 // check.
 func (s *Store) Start(at shard.Moment, out *shard.Out) {
-	s.cleanup.queued.any = true
+	s.cleanup.queued.any, s.cleanup.checkedAt = true, at.Time()
 	s.startOrphanSweep(at, out)
 	if s.shard.Image.FeatureLevel() >= metadata.LevelSafeguards {
 		s.startMoves(at, out)
@@ -167,13 +168,14 @@ func (s *Store) scheduleExpiry(at shard.Moment) {
 	s.shard.Timers.Add(at.Now.Add(max(s.shard.Config.RetentionCheck, minCheckInterval)), &expiryCheck{store: s})
 }
 
-// expiryCheck is the timer of one check for expired offsets. Its first pass is for holdCopies, and the second deletes.
+// expiryCheck is the timer of one check for expired offsets. Its first pass only reads, and the second deletes.
 type expiryCheck struct {
-	store    *Store
-	sweep    component.Sweep
-	renewed  renewals // collected by the first pass
-	deleting bool     // the second pass has begun
-	deleted  deletionCounts
+	store     *Store
+	sweep     component.Sweep
+	renewed   renewals        // collected by the first pass
+	abandoned abandonedGroups // likewise
+	deleting  bool            // the second pass has begun
+	deleted   deletionCounts
 }
 
 func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
@@ -186,11 +188,11 @@ func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 		return
 	}
 	if !check.deleting {
-		if ended := s.findRenewals(check, at, out); !ended {
+		if ended := s.survey(check, at, out); !ended {
 			return
 		}
 		s.holdCopies(check.renewed, at.Time())
-		check.deleting = true
+		check.deleting, s.cleanup.checkedAt = true, at.Time()
 	}
 	deleted := &check.deleted
 	before := deleted.offsets
@@ -199,8 +201,8 @@ func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 		if offsets.emptySince == neverExpires {
 			offsets.emptySince = at.Time()
 		}
-		s.eachExpiry(id, offsets, func(block *offsetBlock, offset *committedOffset, expires record.Timestamp) bool {
-			if expires > at.Time() {
+		s.eachExpiry(id, offsets, func(block *offsetBlock, offset *committedOffset, e expiry) bool {
+			if e.at > at.Time() || e.abandons && e.at > check.abandoned.expireUntil {
 				return true
 			}
 			return remove(block, offset)
@@ -219,16 +221,39 @@ func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 	s.scheduleExpiry(at)
 }
 
+// survey runs the next slice of the first pass of a check.
+func (s *Store) survey(check *expiryCheck, at shard.Moment, out *shard.Out) (ended bool) {
+	if check.renewed == nil {
+		check.renewed = renewals{}
+	}
+	return s.shard.Sweep(&check.sweep, check, at, out, func(id string) bool {
+		if o := s.byGroup[id]; o != nil {
+			check.renewed.add(o)
+			s.countAbandoned(&check.abandoned, id, o, at.Time())
+			at.Budget.Spend(o.scanItems())
+		}
+		return true
+	})
+}
+
 // firstExpiry returns when a group's first offset expires if nothing changes, or neverExpires.
 func (s *Store) firstExpiry(id string) record.Timestamp {
 	first := neverExpires
 	if o := s.byGroup[id]; o != nil {
-		s.eachExpiry(id, o, func(_ *offsetBlock, _ *committedOffset, expires record.Timestamp) bool {
-			first = min(first, expires)
+		s.eachExpiry(id, o, func(_ *offsetBlock, _ *committedOffset, e expiry) bool {
+			if !e.abandons {
+				first = min(first, e.at)
+			}
 			return true
 		})
 	}
 	return first
+}
+
+// expiry is the end of an offset's retention.
+type expiry struct {
+	at       record.Timestamp
+	abandons bool // the offset is then kept as an abandoned one
 }
 
 // eachExpiry calls yield with the expiry time of each offset of a group that can expire, until
@@ -240,7 +265,7 @@ func (s *Store) firstExpiry(id string) record.Timestamp {
 // without a subscriber expire.
 //
 // Source: KIP-211.
-func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *offsetBlock, offset *committedOffset, expires record.Timestamp) bool) {
+func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *offsetBlock, offset *committedOffset, e expiry) bool) {
 	g := s.shard.LookupOrSimple(id)
 	hasMembers := g.HasMembers()
 	// Members that are not consumers may use any topic, so nothing expires.
@@ -272,7 +297,7 @@ func (s *Store) eachExpiry(id string, offsets *groupOffsets, yield func(block *o
 			if offset.expireTime != record.NoTimestamp && offset.expireTime != copiedByLink {
 				expires = offset.expireTime
 			}
-			if !yield(block, offset, expires) {
+			if !yield(block, offset, expiry{expires, !hasMembers && s.outlastsRetention(topic, offset)}) {
 				return
 			}
 		}

@@ -155,7 +155,7 @@ func fetchOffset(offsets *groupOffsets, t *metadata.Topic, index int32, requireS
 	return p
 }
 
-// Sample adds to g its first expiry time and its committed offsets, except those of deleted topics.
+// Sample adds to g its first expiry time and its committed offsets, except abandoned ones and those of deleted topics.
 func (s *Store) Sample(g *telemetry.Group) {
 	o := s.byGroup[g.ID]
 	if o == nil {
@@ -167,7 +167,7 @@ func (s *Store) Sample(g *telemetry.Group) {
 	for _, block := range o.blocks {
 		topic, _ := s.shard.Image.Topic(block.topic)
 		for i := range block.partitions {
-			if c := &block.partitions[i]; c.belongsTo(topic) {
+			if c := &block.partitions[i]; c.belongsTo(topic) && !s.isAbandoned(g.ID, o, c.commitTime) {
 				g.Offsets = append(g.Offsets, telemetry.GroupOffset{
 					Topic:        topic.Name,
 					Partition:    c.partition,

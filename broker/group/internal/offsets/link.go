@@ -3,7 +3,6 @@ package offsets
 import (
 	"fmt"
 
-	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -36,26 +35,14 @@ type copyHold struct {
 // renewals has the time at which a link last copied an offset of each topic.
 type renewals map[metadata.TopicID]record.Timestamp
 
-// findRenewals runs the next slice of the first pass of a check.
-func (s *Store) findRenewals(check *expiryCheck, at shard.Moment, out *shard.Out) (ended bool) {
-	if check.renewed == nil {
-		check.renewed = renewals{}
-	}
-	return s.shard.Sweep(&check.sweep, check, at, out, func(id string) bool {
-		o := s.byGroup[id]
-		if o == nil {
-			return true
-		}
-		for i := range o.blocks {
-			for j := range o.blocks[i].partitions {
-				if c := &o.blocks[i].partitions[j]; c.expireTime == copiedByLink {
-					check.renewed[c.topicID] = max(check.renewed[c.topicID], c.commitTime)
-				}
+func (r renewals) add(o *groupOffsets) {
+	for i := range o.blocks {
+		for j := range o.blocks[i].partitions {
+			if c := &o.blocks[i].partitions[j]; c.expireTime == copiedByLink {
+				r[c.topicID] = max(r[c.topicID], c.commitTime)
 			}
 		}
-		at.Budget.Spend(o.scanItems())
-		return true
-	})
+	}
 }
 
 // holdCopies restarts the retention of a mirror's copied offsets if its link has stopped renewing them, as when the source

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/group/internal/shard"
 	"github.com/pawlbroker/pawl/broker/group/internal/shardtest"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -272,7 +273,10 @@ func TestOffsetStories(t *testing.T) {
 
 func (s *offsetStory) command(out *shard.Out) {
 	switch s.d.Cmd {
-	case "config": // config batch=1000
+	case "config": // config [batch=1000] [abandoned=2], which selects the default retention
+		if s.d.MaybeScanArgs(s.t.(*testing.T), "abandoned", &s.cfg.MaxAbandoned) {
+			s.cfg.Retention = -1
+		}
 		s.d.MaybeScanArgs(s.t.(*testing.T), "batch", &s.cfg.MaxRecordBytes)
 		s.shard = nil
 	case "topics": // topics delete=(a b) create=(a:3 b:1)
@@ -306,6 +310,10 @@ func (s *offsetStory) command(out *shard.Out) {
 		s.shard = nil
 	case "load":
 		s.load(out)
+	case "monitored": // monitored g
+		g := telemetry.Group{ID: s.d.CmdArgs[0].Key}
+		storeOf(s.shard).Sample(&g)
+		fmt.Fprintf(&s.sb, "abandoned=%t offsets=%d\n", storeOf(s.shard).IsAbandoned(g.ID), len(g.Offsets))
 	case "stats":
 		fmt.Fprintf(&s.sb, "%+v\n", storeOf(s.shard).OffsetStats())
 	default:

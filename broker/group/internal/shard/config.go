@@ -22,7 +22,8 @@ type Config struct {
 	ConsumerMigration string        // group.consumer.migration.policy
 	ConsumerAllowed   bool          // group.coordinator.rebalance.protocols
 	MaxMetadata       int           // offset.metadata.max.bytes
-	Retention         time.Duration // offsets.retention.minutes
+	Retention         time.Duration // offsets.retention.minutes; negative if empty groups keep their offsets
+	MaxAbandoned      int           // pawl.offsets.max.abandoned.groups
 	RetentionCheck    time.Duration // offsets.retention.check.interval.ms
 	MaxRecordBytes    int           // the batch size limit, unless the topic's max.message.bytes is higher
 

@@ -46,12 +46,20 @@ type Shard struct {
 	formerLeaseEnd clock.Instant
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
-	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0.
+	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0. Negative is highest.
 	longestRetention time.Duration
 }
 
+// KeepsOffsets reports whether the offsets of an empty group outlast Retention, as they do by default.
+func (s *Shard) KeepsOffsets() bool { return s.Config.Retention < 0 || s.longestRetention < 0 }
+
 // Retention returns how long unused offsets are kept. It is the same on all nodes, so that a new coordinator expires none early.
-func (s *Shard) Retention() time.Duration { return max(s.Config.Retention, s.longestRetention) }
+func (s *Shard) Retention() time.Duration {
+	if s.KeepsOffsets() {
+		return 7 * 24 * time.Hour // Kafka's default
+	}
+	return max(s.Config.Retention, s.longestRetention)
+}
 
 func (s *Shard) readLongestRetention() {
 	s.longestRetention = 0

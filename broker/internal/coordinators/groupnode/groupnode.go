@@ -78,6 +78,7 @@ func config(n *wiring.Node) coordinator.Config {
 		ConsumerAllowed:    protocolEnabled(n, "consumer"),
 		MaxMetadata:        int(b.Int("offset.metadata.max.bytes")),
 		Retention:          time.Duration(b.Int("offsets.retention.minutes")) * time.Minute,
+		MaxAbandoned:       int(b.Int("pawl.offsets.max.abandoned.groups")),
 		RetentionCheck:     n.Duration("offsets.retention.check.interval.ms"),
 		MaxRecordBytes:     max(16<<20, int(b.Int("message.max.bytes"))),
 		Broker:             b,

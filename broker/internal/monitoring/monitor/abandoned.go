@@ -28,7 +28,7 @@ func abandonedGroups(v *view) []health.Problem {
 		text += fmt.Sprintf(", many with ids like %q", truncateName(counts.Prefix)+"*")
 	}
 	p := localProblem(v, health.AbandonedGroups, text, "an application probably uses a new group.id at each start",
-		"give it a fixed group.id, or let it commit no offsets; its groups expire after offsets.retention.minutes")
+		"give it a fixed group.id, or let it commit no offsets; its groups count for offsets.retention.minutes, or by default for a week")
 	p.Evidence = []string{fmt.Sprintf("example: %q", truncateName(counts.Example))}
 	return []health.Problem{p}
 }

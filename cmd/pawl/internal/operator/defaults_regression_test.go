@@ -2,6 +2,7 @@ package operator
 
 import (
 	"fmt"
+	"slices"
 	"regexp"
 	"strings"
 	"testing"
@@ -51,6 +52,10 @@ func TestAMoveChangesNoRetention(t *testing.T) {
 
 func TestUnregisteringChangesNoRetention(t *testing.T) {
 	regression(t, func(w *world) {
+		nodes := w.site.running()
+		w.stopNodes(true, nodes...)
+		w.site.settings = slices.Concat(w.site.settings, []string{"offsets.retention.minutes=10080"}) // the default has no limit
+		w.startNodes(nodes...)
 		w.must("topic create orders --replication 3")
 		n := w.site.spares()[0]
 		n.settings = []string{"log.retention.ms=-1", "offsets.retention.minutes=99999"}

@@ -18,7 +18,8 @@ import (
 var metricName = regexp.MustCompile(`\b(pawl|kafka|process)_[a-z]+_\w+|\bpawl_\w+`)
 
 func TestPrometheusScrapesACluster(t *testing.T) {
-	c := testcluster.New(t, testcluster.Build(t, "."), 3, "transaction.state.log.num.partitions=3", "pawl.monitor.interval.ms=1000")
+	c := testcluster.New(t, testcluster.Build(t, "."), 3, "transaction.state.log.num.partitions=3", "pawl.monitor.interval.ms=1000",
+		"offsets.retention.minutes=10080") // otherwise no offset has an expiry time
 	for _, n := range c.Nodes {
 		n.HTTP = testcluster.FreeAddress(t)
 	}
