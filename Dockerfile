@@ -15,7 +15,8 @@ RUN mkdir -p var/lib/pawl pawl-dev var/lib/kafka/data bitnami/kafka/data tmp/kra
     chown -R 65532:0 var/lib/* pawl-dev bitnami && chmod -R g=u var/lib/* pawl-dev bitnami && chmod -R 1777 tmp
 # Rust's Testcontainers module writes its start script to /opt/kafka.
 WORKDIR /out/testcontainers
-RUN mkdir -p opt/kafka etc/confluent && cp -R /src/deploy/testcontainers/confluent etc/confluent/docker && \
+RUN mkdir -p opt/kafka etc/confluent etc/pawl && cp -R /src/deploy/testcontainers/confluent etc/confluent/docker && \
+    cat /src/deploy/container.properties /src/deploy/testcontainers/server.properties >etc/pawl/server.properties && \
     chown -R 65532:0 opt/kafka etc/confluent && chmod -R g=u opt/kafka etc/confluent
 
 # The variant for Testcontainers' Kafka modules, which run shell scripts and edit those in /etc/confluent/docker.
@@ -23,7 +24,6 @@ FROM $DEBIAN_IMAGE AS testcontainers
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build /out/pawl /usr/bin/pawl
 COPY --from=build /out/common /
-COPY deploy/container.properties /etc/pawl/server.properties
 COPY deploy/testcontainers/bin /usr/local/bin
 COPY --from=build /out/testcontainers /
 COPY deploy/testcontainers/confluent/run /etc/kafka/docker/run

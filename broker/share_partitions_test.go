@@ -110,8 +110,10 @@ func (h *queueHost) wantProgress(start record.Offset, pending int64) {
 	}
 }
 
-func (h *queueHost) deadLetters() []string {
-	req := h.fetchRequest(0, -1, "dlq.t")
+func (h *queueHost) deadLetters() []string { return h.lettersIn("dlq.t") }
+
+func (h *queueHost) lettersIn(topic string) []string {
+	req := h.fetchRequest(0, -1, topic)
 	req.MaxBytes = math.MaxInt32
 	letters := describeRecords(h.tb, overTheWire(h.tb, req, h.call(req)).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
 	source, _ := h.node.Image().Topic("t")
@@ -298,6 +300,7 @@ func TestShareFetchAcquiresAndAcknowledges(t *testing.T) {
 	wantStrings(t, b.ack(acks(6, 12, ackAccept)), "INVALID_REQUEST")
 	wantStrings(t, b.ack(acks(6, 7, ackAccept, ackAccept, ackAccept)), "INVALID_REQUEST")
 	wantStrings(t, b.ack(acks(7, 7, ackAccept), acks(9, 9, ackRelease)))
+	h.advance(time.Second) // for the dead letter
 	if p := h.node.ShareSample().Partitions[0]; p.StartOffset != 6 || p.Lag != 5 || p.Acquired != 4 {
 		t.Errorf("sample %+v", p)
 	}
@@ -647,5 +650,67 @@ func TestNewLeaderSendsPendingDeadLettersToAnotherNode(t *testing.T) {
 	w.until("the dead letter is committed", func() bool { return next.node.ShareSample().Stats.DeadLetters == 1 })
 	if base := w.produce("dlq.t", 0); base != 1 {
 		t.Errorf("the queue has %d records, want 1", base)
+	}
+}
+
+// rejectFirst rejects the first record of a group that has no dead-letter settings.
+func (h *queueHost) rejectFirst(t *testing.T, configs ...string) {
+	t.Helper()
+	h.configureGroup(append(configs, fromEarliest)...)
+	h.enqueue(1)
+	a := h.member("a")
+	wantStrings(t, a.fetch(), "0-0#1")
+	wantStrings(t, a.ack(acks(0, 0, ackReject)))
+}
+
+func TestDefaultDeadLetterTopic(t *testing.T) {
+	const origin = "t|0|0|g|1|Offset rejected by client.|ID"
+	for _, c := range []struct{ broker, group, source, letter, retention string }{
+		{letter: "||" + origin, retention: "604800000"},
+		{group: "errors.deadletterqueue.copy.record.enable=true", letter: "key|value0|id|" + origin, retention: "604800000"},
+		{source: "retention.ms=999999999999", letter: "||" + origin, retention: "999999999999"},
+		{broker: "log.cleanup.policy=compact", letter: "||" + origin, retention: "-1"},
+		{group: "errors.deadletterqueue.topic.name="},
+		{broker: "pawl.dead.letters.enable=false"},
+	} {
+		t.Run(c.broker+c.group+c.source, func(t *testing.T) {
+			h := newQueueHost(t, strings.Fields(c.broker)...)
+			h.configureTopic("t", strings.Fields(c.source)...)
+			h.rejectFirst(t, strings.Fields(c.group)...)
+			h.wantProgress(1, 0)
+			queue, exists := h.node.Image().Topic("dlq.g")
+			if exists != (c.letter != "") {
+				t.Fatalf("the default topic exists: %t", exists)
+			}
+			if !exists {
+				return
+			}
+			wantStrings(t, h.lettersIn("dlq.g"), c.letter)
+			wantStrings(t, []string{metadata.BrokerConfig{}.TopicValue(queue.Configs, "retention.ms")}, c.retention)
+			if failures := h.node.ShareSample().Stats.DeadLetterFailures; failures > 0 {
+				t.Errorf("the creation counts as %d failures", failures)
+			}
+		})
+	}
+}
+
+func TestRecordWaitsForADefaultTopicThatCannotBeCreated(t *testing.T) {
+	for _, c := range []struct{ setting, repair, cause string }{
+		{"pawl.topic.policy.min.replication.factor=2", "pawl.topic.policy.min.replication.factor=1", "dlq.g cannot be created"},
+		{"errors.deadletterqueue.auto.create.topics.enable=false", "errors.deadletterqueue.auto.create.topics.enable=true", "dlq.g does not exist"},
+	} {
+		h := newQueueHost(t)
+		h.want(h.call(setConfigs(kmsg.ConfigResourceTypeBroker, "", c.setting)))
+		h.rejectFirst(t)
+		h.restart() // no consumer returns
+		h.wantProgress(0, 1)
+		if got := h.node.ShareSample().Partitions[0].DeadLetterError; !strings.Contains(got, c.cause) {
+			t.Errorf("blocked by %q, want %q", got, c.cause)
+		}
+		h.want(h.call(setConfigs(kmsg.ConfigResourceTypeBroker, "", c.repair)))
+		h.advance(10 * time.Second)
+		if letters := h.lettersIn("dlq.g"); len(letters) != 1 {
+			t.Errorf("dead letters %q, want one", letters)
+		}
 	}
 }

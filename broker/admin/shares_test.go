@@ -31,6 +31,7 @@ func TestShareGroupInConsoleAndMetrics(t *testing.T) {
 	worker.MarkAcks(kgo.AckAccept, records[1], records[2])
 	worker.MarkAcks(kgo.AckReject, records[3])
 	f.check(worker.FlushAcks(t.Context()))
+	f.await("group?id=workers", `"lag":6`) // the dead letter is written
 	for _, text := range []string{`"type":"share"`, `"clientId":"worker"`, `"committed":1,"endOffset":10,"lag":6,"member":""}`} {
 		f.expect("group?id=workers", http.StatusOK, text)
 	}

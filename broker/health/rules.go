@@ -50,6 +50,7 @@ const (
 	ConsumerLag        Kind = "consumer-lag"
 	AbandonedGroups    Kind = "abandoned-groups"
 	DeadLettersBlocked Kind = "dead-letters-blocked"
+	DeadLetters        Kind = "dead-letters"
 	LimitNear          Kind = "limit-near"
 	ManyProducerIDs    Kind = "many-producer-ids"
 	LongTransaction    Kind = "long-transaction"
@@ -124,6 +125,7 @@ func DefaultRules() []Rule {
 		{Kind: NodeFenced, ForMs: minute, Doc: "the controller has fenced a node"},
 		{Kind: NodeUnreachable, ForMs: 5 * minute, Doc: "two nodes reach the controller, but not each other"},
 		{Kind: UnderReplicated, ForMs: 5 * minute, Doc: "a replica is not in sync"},
+		{Kind: DeadLettersBlocked, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
 		{Kind: UncleanElection, Severity: Critical, Notice: true, Doc: "a replica that was not in sync became leader in the last 10 minutes"},
 		{Kind: MirrorFailed, Severity: Critical, Notice: true, Doc: "a cluster link has stopped copying a topic, whose source has diverged or is gone"},
 		{Kind: TrashEvicted, Notice: true, Doc: "the trash purged a topic or applied a lowered retention early in the last hour"},
@@ -138,7 +140,7 @@ func DefaultRules() []Rule {
 		{Kind: LoopStalling, Notice: true, ForMs: minute, Doc: "steps of a node's event loop keep taking over 100 ms"},
 		{Kind: ConsumerLag, Notice: true, ForMs: 5 * minute, Threshold: 100_000, Unit: "records", Doc: "a group's lag in a partition is above the threshold"},
 		{Kind: AbandonedGroups, Notice: true, ForMs: 5 * minute, Threshold: 10_000, Unit: "groups", Doc: "a node coordinates more groups without members than the threshold"},
-		{Kind: DeadLettersBlocked, Notice: true, ForMs: minute, Doc: "a share group's dead letters cannot be written"},
+		{Kind: DeadLetters, Notice: true, ForMs: minute, Doc: "a share group's default dead-letter topic has records that were not sent back"},
 		{Kind: LimitNear, Notice: true, ForMs: minute, Threshold: 80, Unit: "percent", Doc: "the use of a limited resource has reached the threshold"},
 		{Kind: ManyProducerIDs, Notice: true, ForMs: 5 * minute, Threshold: 500_000, Unit: "ids", Doc: "a node's replicas remember more producer ids than the threshold"},
 		{Kind: LongTransaction, Notice: true, ForMs: minute, Threshold: 1200, Unit: "seconds", Doc: "a transaction has been open for longer than the threshold"},

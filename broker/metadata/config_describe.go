@@ -59,8 +59,18 @@ func DescribeTopicConfigs(configs []Config, b BrokerConfig) []ConfigValue {
 }
 
 // DescribeGroupConfigs returns the settings of a group with these overrides, sorted by name.
-func DescribeGroupConfigs(configs []Config, b BrokerConfig) []ConfigValue {
-	return describeOverrides(groupConfigs, configs, FromGroup, b)
+func DescribeGroupConfigs(group string, configs []Config, b BrokerConfig) []ConfigValue {
+	// Kafka has no broker settings for these two, so their defaults are not listed as inherited.
+	topic, _ := b.DeadLetterTopic(group, nil)
+	defaults := []Config{{DeadLetterTopicConfig, topic}, {"share.isolation.level", b.Text(IsolationConfig)}}
+	table := slices.Clone(groupConfigs)
+	for i, def := range table {
+		if value, ok := findValue(defaults, def.Name); ok {
+			table[i] = new(*def)
+			table[i].Default = value
+		}
+	}
+	return describeOverrides(table, configs, FromGroup, b)
 }
 
 // describeOverrides describes the topic or group settings that table defines. overrides are the values set

@@ -1,8 +1,10 @@
 package metadata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/internal/isoduration"
@@ -10,18 +12,27 @@ import (
 
 // This file has the settings that partition leaders apply to share groups.
 
+const (
+	// DeadLetterTopicConfig is the group setting that names a dead-letter topic.
+	DeadLetterTopicConfig = "errors.deadletterqueue.topic.name"
+	// IsolationConfig is the broker setting with the default isolation level of the readers that pawl configures.
+	IsolationConfig = "pawl.isolation.level"
+
+	defaultDeadLettersConfig = "pawl.dead.letters.enable"
+)
+
 var sharePartitionGroupConfigs = []*ConfigDef{
 	{Name: "errors.deadletterqueue.copy.record.enable", Type: BooleanConfig, Default: "false", Level: LevelQueues,
-		Doc: "Whether a dead letter has the key and value of its record. It always has the record's headers."},
-	{Name: "errors.deadletterqueue.topic.name", Type: StringConfig, Check: checkDeadLetterTopic, Level: LevelQueues,
-		Doc: "Topic that receives a share group's rejected records and those that reach the delivery count limit. If empty, they are discarded."},
+		Doc: "Whether a dead letter has the key and value of its record. Without them, it has the record's headers only if the group names its dead-letter topic."},
+	{Name: DeadLetterTopicConfig, Type: StringConfig, Check: checkDeadLetterTopic, Level: LevelQueues,
+		Doc: "Topic that receives a share group's rejected records and those that reach the delivery count limit. The default is dlq.GROUP. If set to the empty string, they are discarded."},
 	{Name: "share.auto.offset.reset", Type: StringConfig, Default: "latest", Check: checkShareOffsetReset, Level: LevelQueues,
 		Doc: "Where a share group starts in a partition that it has not consumed: earliest, latest, or by_duration: and an ISO 8601 duration such as PT1H."},
 	{Name: "share.delivery.count.limit", Type: IntConfig, Default: "5", Check: atLeast(2),
 		Inherits: inheritsFrom("group.share.delivery.count.limit"), Level: LevelQueues,
 		Doc: "Number of delivery attempts after which a share group gives up on a record."},
-	{Name: "share.isolation.level", Type: StringConfig, Default: "read_uncommitted", Check: oneOf("read_committed", "read_uncommitted"), Level: LevelQueues,
-		Doc: "With read_committed, a share group skips the records of aborted transactions and waits for open ones."},
+	{Name: "share.isolation.level", Type: StringConfig, Default: "read_committed", Check: oneOf("read_committed", "read_uncommitted"), Level: LevelQueues,
+		Doc: "With read_committed, a share group skips the records of aborted transactions and waits for open ones. The default is the broker's " + IsolationConfig + "."},
 	{Name: "share.partition.max.record.locks", Type: IntConfig, Default: "2000", Check: atLeast(1),
 		Inherits: inheritsFrom("group.share.partition.max.record.locks"), Level: LevelQueues,
 		Doc: "How many offsets a share group may be ahead of the oldest unfinished record of a partition."},
@@ -41,7 +52,7 @@ var sharePartitionGroupConfigs = []*ConfigDef{
 
 var sharePartitionBrokerConfigs = []*ConfigDef{
 	{Name: "errors.deadletterqueue.auto.create.topics.enable", Type: BooleanConfig, Default: "false",
-		Doc: "Whether a share group's dead-letter topic is created when it is first needed."},
+		Doc: "Whether a share group's dead-letter topic is created when it is first needed. Unless this is set, only a group's default topic is."},
 	{Name: "errors.deadletterqueue.topic.name.prefix", Type: StringConfig, Default: "dlq.",
 		Doc: "Prefix that the name of every dead-letter topic must have. It may be empty."},
 	{Name: "group.share.delivery.count.limit", Type: IntConfig, Default: "5", Check: between(2, 25), ReadOnly: true, agreement: agreement{notShared, longerLimit, ControllerRole},
@@ -66,6 +77,41 @@ var sharePartitionBrokerConfigs = []*ConfigDef{
 		Doc: "Default of a group's share.partition.max.record.locks."},
 	{Name: "group.share.record.lock.duration.ms", Type: IntConfig, Default: "30000", Check: between(1, millisPerHour), ReadOnly: true,
 		Doc: "Default of a group's share.record.lock.duration.ms."},
+	{Name: defaultDeadLettersConfig, Type: BooleanConfig, Default: "true", ReadOnly: true, Level: LevelSafeDefaults,
+		agreement: agreement{sharedAtLevel, preferring("true"), ControllerRole},
+		Doc:       "Whether a share group that does not set " + DeadLetterTopicConfig + " has a dead-letter topic, from feature level 22. Otherwise it discards records, as in Kafka."},
+	{Name: IsolationConfig, Type: StringConfig, Default: "read_committed", Check: oneOf("read_committed", "read_uncommitted"), ReadOnly: true,
+		Doc: "Default isolation level of share groups and of the HTTP proxy."},
+}
+
+// DeadLetterTopic returns the dead-letter topic of a share group, or "" if the group discards records. isDefault says
+// that the group has not named the topic.
+func (b BrokerConfig) DeadLetterTopic(group string, overrides []Config) (name string, isDefault bool) {
+	if value, ok := findValue(overrides, DeadLetterTopicConfig); ok {
+		return strings.TrimSpace(value), false
+	}
+	if b.featureLevel < LevelSafeDefaults || !b.Bool(defaultDeadLettersConfig) {
+		return "", false
+	}
+	// Without a prefix, the name would often be that of the group's source.
+	name = cmp.Or(b.Text("errors.deadletterqueue.topic.name.prefix"), "dlq.") + group
+	if ValidateTopicName(name) == nil {
+		return name, true
+	}
+	valid := []byte(name[:min(len(name), MaxTopicName-len("-01234567"))])
+	for i := range valid {
+		if ValidateTopicName("x"+string(valid[i:i+1])) != nil {
+			valid[i] = '-'
+		}
+	}
+	return fmt.Sprintf("%s-%08x", valid, crc32.ChecksumIEEE([]byte(group))), true
+}
+
+// CreatesDeadLetterTopic reports whether brokers create a missing dead-letter topic.
+func (b BrokerConfig) CreatesDeadLetterTopic(isDefault bool) bool {
+	const name = "errors.deadletterqueue.auto.create.topics.enable"
+	isSet := b.synonyms(inheritsFrom(name))[0].Source != FromDefault
+	return b.Bool(name) || isDefault && !isSet
 }
 
 func checkDeadLetterTopic(value string) error {

@@ -38,7 +38,7 @@ func said() []kmsg.Request {
 		&kmsg.AddPartitionsToTxnRequest{Version: 5}, &kmsg.WriteTxnMarkersRequest{Version: 2}, &kmsg.ProduceRequest{Version: 13},
 		&kmsg.ListOffsetsRequest{Version: 7}, &kmsg.InitializeShareGroupStateRequest{}, &kmsg.ReadShareGroupStateRequest{},
 		&kmsg.WriteShareGroupStateRequest{Version: 1}, &kmsg.DeleteShareGroupStateRequest{}, &kmsg.ReadShareGroupStateSummaryRequest{Version: 1},
-		&kmsg.DescribeClusterRequest{},
+		&kmsg.DescribeClusterRequest{}, &kmsg.ShareAcknowledgeRequest{Version: 2},
 		&PeerHello{ClusterID: "c", Node: 2, Incarnation: metadata.IncarnationID{1}, Version: "v", Address: "a:1", Refused: "r", Twin: "t:2"},
 		&QuorumMessages{From: 2, Messages: [][]byte{{1}, {}, {2, 3}}},
 		&Progress{Node: 2, BrokerEpoch: 4, Partitions: []ProgressPartition{{metadata.TopicID{7}, 1, 2, 3, 1}, {}}},
@@ -138,7 +138,7 @@ func TestLinksKeepBulkAwayFromControl(t *testing.T) {
 		case *kmsg.ProduceRequest:
 			want = LinkDeadLetter
 		case *kmsg.InitializeShareGroupStateRequest, *kmsg.ReadShareGroupStateRequest,
-			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest:
+			*kmsg.WriteShareGroupStateRequest, *kmsg.DeleteShareGroupStateRequest, *kmsg.ReadShareGroupStateSummaryRequest, *kmsg.ShareAcknowledgeRequest:
 			want = LinkShareState
 		case *kmsg.DescribeClusterRequest:
 			want = LinkSchema

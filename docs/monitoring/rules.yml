@@ -196,6 +196,14 @@ groups:
           summary: "The dead letters of a share group cannot be written."
           description: "pawl cluster alerts gives the cause."
 
+      - alert: PawlDeadLetters
+        expr: sum by (job) (pawl_health_problems{kind="dead-letters"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group has given up on records, which wait in its dead-letter topic."
+          description: "pawl cluster alerts names the group. Repair its workers, and run pawl group redrive."
+
       - alert: PawlStrayLog
         expr: sum by (job) (pawl_health_problems{kind="stray-log"}) > 0
         for: 5m

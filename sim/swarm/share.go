@@ -15,7 +15,7 @@ type Share struct {
 	// LingerMillis is share.coordinator.append.linger.ms.
 	LingerMillis int64
 	// DeadLetters gives the first group a dead-letter topic (1), which an operator also deletes and disables for
-	// a while (2).
+	// a while (2). Other groups have their default topics, or discard records.
 	DeadLetters int64
 	// MisbehavePercent is the share of a consumer's turns in which it crashes, abandons its records, loses a
 	// connection or sends an invalid request.

@@ -38,6 +38,7 @@ type CopyRecords struct {
 	View        storage.View
 	Records     []RecordCopy // ascending by offset
 	KeyAndValue bool         // otherwise a copy has only the headers
+	OmitHeaders bool         // a copy lacks the record's own headers
 	Timestamp   record.Timestamp
 	MaxBytes    int
 	Limit       CopyLimit
@@ -104,7 +105,9 @@ func (j CopyRecords) build() (record.Batch, *CopiedRecords, error) {
 		}
 		var headers []record.Header
 		for key, value := range r.Headers() {
-			headers = append(headers, record.Header{Key: string(key), Value: value})
+			if !j.OmitHeaders {
+				headers = append(headers, record.Header{Key: string(key), Value: value})
+			}
 		}
 		headers = append(headers, c.Headers...)
 		if builder.Count() > 0 && builder.Size()+maxRecordSize(r, headers) > j.MaxBytes {

@@ -8,8 +8,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-const deadLetterTopicConfig = "errors.deadletterqueue.topic.name"
-
 // groupConfig is the effective settings of one share group.
 type groupConfig struct {
 	lockDuration    time.Duration
@@ -19,6 +17,7 @@ type groupConfig struct {
 	mayRenew        bool
 	offsetReset     string // share.auto.offset.reset
 	deadLetterTopic string // empty if the group has no dead-letter queue
+	isDefaultTopic  bool   // the group has not named deadLetterTopic
 	copyRecord      bool   // dead letters have the key and value
 	backoff         releaseBackoff
 }
@@ -48,13 +47,13 @@ func (m *Manager) groupConfig(group string) *groupConfig {
 		if len(m.configs) >= maxCachedConfigs {
 			clear(m.configs)
 		}
-		cfg = newGroupConfig(m.image.GroupConfigs(group), m.broker)
+		cfg = newGroupConfig(group, m.image.GroupConfigs(group), m.broker)
 		m.configs[group] = cfg
 	}
 	return cfg
 }
 
-func newGroupConfig(overrides []metadata.Config, broker metadata.BrokerConfig) *groupConfig {
+func newGroupConfig(group string, overrides []metadata.Config, broker metadata.BrokerConfig) *groupConfig {
 	// bounded returns the group's setting share.<name>. An override is kept within the broker's bounds, which
 	// may have changed since it was set.
 	bounded := func(name string) int64 {
@@ -64,14 +63,16 @@ func newGroupConfig(overrides []metadata.Config, broker metadata.BrokerConfig) *
 		}
 		return min(max(n, broker.Int("group.share.min."+name)), broker.Int("group.share.max."+name))
 	}
+	deadLetterTopic, isDefault := broker.DeadLetterTopic(group, overrides)
 	return &groupConfig{
 		lockDuration:    time.Duration(bounded("record.lock.duration.ms")) * time.Millisecond,
 		deliveryLimit:   int16(bounded("delivery.count.limit")),
 		maxLocks:        bounded("partition.max.record.locks"),
-		readCommitted:   configValue(overrides, "share.isolation.level", "") == "read_committed",
+		readCommitted:   configValue(overrides, "share.isolation.level", broker.Text(metadata.IsolationConfig)) == "read_committed",
 		mayRenew:        strings.EqualFold(configValue(overrides, "share.renew.acknowledge.enable", "true"), "true"),
 		offsetReset:     configValue(overrides, "share.auto.offset.reset", "latest"),
-		deadLetterTopic: configValue(overrides, deadLetterTopicConfig, ""),
+		deadLetterTopic: deadLetterTopic,
+		isDefaultTopic:  isDefault,
 		copyRecord:      strings.EqualFold(configValue(overrides, "errors.deadletterqueue.copy.record.enable", ""), "true"),
 		backoff:         newReleaseBackoff(overrides, broker),
 	}

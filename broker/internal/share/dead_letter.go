@@ -43,10 +43,11 @@ const (
 	maxDeadLetterRetryDelay = 5 * time.Second
 	deadLetterTimeoutMillis = 5000 // of the Produce and CreateTopics requests
 
-	produceVersion  = 13
-	remoteReadDelay = 50 * time.Millisecond
+	produceVersion = 13
+	postponeDelay  = 50 * time.Millisecond
 
 	createTopicsVersion = 7
+	prefixConfig        = "errors.deadletterqueue.topic.name.prefix"
 	queueEnableConfig   = "errors.deadletterqueue.group.enable"
 )
 
@@ -84,7 +85,6 @@ type deadLetterWriter struct {
 	m        *Manager
 	queue    []*sharePartition // wait for their attempt
 	inFlight int
-	creating map[string]bool // the topics that a CreateTopics in flight creates
 }
 
 // advance queues an attempt if p needs one, and returns when it must be called again.
@@ -167,6 +167,14 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 		d.finish(a, nil)
 		return
 	}
+	if cfg.isDefaultTopic && p.topic == cfg.deadLetterTopic { // the records are there already, and would loop
+		d.finish(a, nil)
+		return
+	}
+	if _, exists := m.image.Topic(cfg.deadLetterTopic); !exists && d.hasPrefix(cfg.deadLetterTopic) && m.broker.CreatesDeadLetterTopic(cfg.isDefaultTopic) {
+		d.createQueue(a, cfg)
+		return
+	}
 	var err error
 	if a.queue, err = d.findQueue(cfg.deadLetterTopic); err != nil {
 		d.finish(a, err)
@@ -189,7 +197,9 @@ func (d *deadLetterWriter) start(a *deadLetterAttempt) {
 	m.out.Jobs = append(m.out.Jobs, job.CopyRecords{
 		Ticket: m.newTicket(p, func(res job.Result) { d.produce(a, res) }),
 		View:   log.View, Records: a.records, KeyAndValue: cfg.copyRecord, Timestamp: m.at.Time(),
-		MaxBytes: min(limit.BatchBytes, maxDeadLetterBatchBytes), Limit: limit,
+		// No user has decided that the readers of a default topic may see any part of the group's records.
+		OmitHeaders: cfg.isDefaultTopic && !cfg.copyRecord,
+		MaxBytes:    min(limit.BatchBytes, maxDeadLetterBatchBytes), Limit: limit,
 	})
 }
 
@@ -239,29 +249,30 @@ func (d *deadLetterWriter) useRemoteChunk(a *deadLetterAttempt, log *partition.L
 	return nil
 }
 
-// postpone ends an attempt whose records are being loaded from the object store.
+// postpone ends an attempt that waits for its records from the object store, or for the metadata of a new queue.
 func (d *deadLetterWriter) postpone(p *sharePartition) {
 	d.inFlight--
-	p.deadLetters.busy, p.deadLetters.retryAt = false, d.m.at.Now.Add(remoteReadDelay)
+	p.deadLetters.busy, p.deadLetters.retryAt = false, d.m.at.Now.Add(postponeDelay)
 	d.m.partitions.touch(p)
+}
+
+func (d *deadLetterWriter) hasPrefix(name string) bool {
+	return strings.HasPrefix(name, d.m.broker.Text(prefixConfig))
 }
 
 // findQueue returns a topic that may receive dead letters, or an error that says how to make it one. The writes are
 // authorized by only two things: the topic's name has the configured prefix, and the topic sets queueEnableConfig.
 func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 	m := d.m
-	if prefix := m.broker.Text("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
+	if !d.hasPrefix(name) {
 		return nil, configError{
-			fmt.Sprintf("the name of topic %s does not begin with %q", name, prefix),
-			"change the group's " + deadLetterTopicConfig + " with pawl group config, or the broker's errors.deadletterqueue.topic.name.prefix",
+			fmt.Sprintf("the name of topic %s does not begin with %q", name, m.broker.Text(prefixConfig)),
+			"change the group's " + metadata.DeadLetterTopicConfig + " with pawl group config, or the broker's " + prefixConfig,
 		}
 	}
 	t, exists := m.image.Topic(name)
 	create := fmt.Sprintf("run pawl topic create %s --config %s=true", name, queueEnableConfig)
 	switch {
-	case !exists && m.broker.Bool("errors.deadletterqueue.auto.create.topics.enable"):
-		d.createQueue(name)
-		return nil, configError{fmt.Sprintf("topic %s does not exist and has not been created automatically yet", name), create}
 	case !exists && len(slices.Collect(m.image.TrashedAs(name))) > 0:
 		return nil, configError{fmt.Sprintf("topic %s is in the trash", name), fmt.Sprintf("run pawl topic undelete %s, or for an empty one %s", name, create)}
 	case !exists:
@@ -275,21 +286,50 @@ func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 	return t, nil
 }
 
-// createQueue asks the controller for a dead-letter queue with the default partitions and replicas. A later attempt
-// finds the topic in the metadata, or asks again.
-func (d *deadLetterWriter) createQueue(name string) {
-	if d.creating[name] {
-		return
+// createQueue asks the controller for a dead-letter queue with the default partitions and replicas, and ends the
+// attempt. The next one finds the topic in the metadata, or asks again.
+func (d *deadLetterWriter) createQueue(a *deadLetterAttempt, cfg *groupConfig) {
+	m := d.m
+	topic := kmsg.CreateTopicsRequestTopic{Topic: cfg.deadLetterTopic, NumPartitions: -1, ReplicationFactor: -1}
+	set := func(name, value string) {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
-	d.creating[name] = true
+	set(queueEnableConfig, "true")
+	if source, ok := m.image.TopicByID(a.partition.TopicID); ok && cfg.isDefaultTopic {
+		set("cleanup.policy", "delete") // a dead letter without a copy has no key
+		// It is the only way back to its record, so it must last as long.
+		retention := func(overrides []metadata.Config) uint64 {
+			millis, _ := strconv.ParseInt(m.broker.TopicValue(overrides, "retention.ms"), 10, 64)
+			return uint64(millis) // no limit is the highest
+		}
+		if !strings.Contains(m.broker.TopicValue(source.Configs, "cleanup.policy"), "delete") {
+			set("retention.ms", "-1")
+		} else if retention(source.Configs) > retention(nil) {
+			set("retention.ms", m.broker.TopicValue(source.Configs, "retention.ms"))
+		}
+	}
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Version, req.TimeoutMillis = createTopicsVersion, deadLetterTimeoutMillis
-	req.Topics = []kmsg.CreateTopicsRequestTopic{{
-		Topic: name, NumPartitions: -1, ReplicationFactor: -1,
-		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: queueEnableConfig, Value: new("true")}},
-	}}
+	req.Version, req.TimeoutMillis, req.Topics = createTopicsVersion, deadLetterTimeoutMillis, []kmsg.CreateTopicsRequestTopic{topic}
 	wire.RequestContext{Principal: wire.NodePrincipal}.Attach(&req.UnknownTags)
-	d.m.call(Controller, wire.Request{Body: req}, func(kmsg.Response, error) { delete(d.creating, name) })
+	m.call(Controller, wire.Request{Body: req}, func(resp kmsg.Response, _ error) {
+		reason := "the controller has not responded"
+		if created, ok := resp.(*kmsg.CreateTopicsResponse); ok && len(created.Topics) == 1 {
+			switch result := &created.Topics[0]; {
+			case result.ErrorCode == wire.CodeNone || result.ErrorCode == kerr.TopicAlreadyExists.Code:
+				assert.Reached("share: dead-letter topic created")
+				d.postpone(a.partition)
+				return
+			case result.ErrorMessage != nil:
+				reason = *result.ErrorMessage
+			default:
+				reason = kerr.ErrorForCode(result.ErrorCode).Error()
+			}
+		}
+		d.finish(a, configError{
+			fmt.Sprintf("topic %s cannot be created: %s", topic.Topic, reason),
+			fmt.Sprintf("remove that cause, name another topic with pawl group config, or run pawl topic create %s --config %s=true with the flags that it needs", topic.Topic, queueEnableConfig),
+		})
+	})
 }
 
 // produce sends the batch that a job has built to the leader of the queue's partition.

@@ -107,7 +107,7 @@ func New(cfg Config) *Manager {
 	m.requests = requestHandler{m: m}
 	m.fetcher = fetcher{m: m}
 	m.persister = persister{m: m}
-	m.deadLetters = deadLetterWriter{m: m, creating: map[string]bool{}}
+	m.deadLetters = deadLetterWriter{m: m}
 	m.resumer = resumer{m: m, queued: map[storage.LogID]bool{}}
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // maxResumingPartitions limits the resumer's concurrent loads. While this many share partitions are loading, it takes
@@ -13,9 +14,9 @@ const maxResumingPartitions = 256
 // resumer finds the dead letters that an earlier leader has left pending, even if no consumer fetches again. A pending
 // dead letter is a record that a group has given up on, but that is not in the group's dead-letter queue yet.
 //
-// Only the share coordinators know which groups consume a partition. So when this broker becomes a partition's leader,
-// the resumer loads the partition's state for every group that has a dead-letter queue. A share partition that turns
-// out to have no pending dead letters is unloaded at once.
+// Only the share coordinators know which groups consume a partition. From metadata.LevelSafeDefaults they remind the
+// leader (Manager.Resume). Below that level, a new leader loads the partition's state for every group that names a
+// dead-letter queue. A share partition that turns out to have no pending dead letters is unloaded at once.
 type resumer struct {
 	m       *Manager
 	applied metadata.Image // as of the last delta
@@ -26,7 +27,7 @@ type resumer struct {
 
 func (r *resumer) start() {
 	r.applied = r.m.image
-	if !r.mayHaveDeadLetters() {
+	if !r.mustSearch() {
 		return
 	}
 	for p := range r.m.image.PartitionsOf(r.m.cfg.Self) {
@@ -40,7 +41,7 @@ func (r *resumer) start() {
 func (r *resumer) queueElected(delta metadata.Delta) {
 	before := r.applied
 	r.applied = delta.Image
-	if len(delta.Partitions)+len(delta.Renamed) == 0 || !r.mayHaveDeadLetters() {
+	if len(delta.Partitions)+len(delta.Renamed) == 0 || !r.mustSearch() {
 		return
 	}
 	for _, t := range delta.Renamed {
@@ -57,10 +58,11 @@ func (r *resumer) queueElected(delta metadata.Delta) {
 	}
 }
 
-// mayHaveDeadLetters is a cheap test: dead letters need stored share state, and a group config that names their queue.
-func (r *resumer) mayHaveDeadLetters() bool {
+// mustSearch is a cheap test: below the level of reminders, dead letters need stored share state, and a group config
+// that names their queue.
+func (r *resumer) mustSearch() bool {
 	_, hasState := r.m.image.Topic(sharestate.Topic)
-	return hasState && r.m.image.GroupConfigCount() > 0
+	return hasState && r.m.image.GroupConfigCount() > 0 && r.m.image.FeatureLevel() < metadata.LevelSafeDefaults
 }
 
 func (r *resumer) enqueue(id storage.LogID) {
@@ -87,12 +89,25 @@ func (r *resumer) loadNext() {
 		r.queue = r.queue[1:]
 		delete(r.queued, id)
 		for _, group := range groups {
-			// open fails if the partition has another leader by now.
-			if p, err := m.partitions.open(group, id); err == nil && !p.store.loaded && !p.resuming {
-				p.resuming = true
-				r.loading++
-			}
+			r.load(group, id)
 		}
+	}
+}
+
+// Resume loads a share partition that has pending dead letters according to its share coordinator. The coordinator
+// repeats the reminder, so it may be dropped.
+func (m *Manager) Resume(k sharestate.Key) {
+	if m.resumer.loading < maxResumingPartitions {
+		m.resumer.load(k.Group, storage.LogID{Topic: k.TopicID, Partition: k.Partition})
+	}
+}
+
+func (r *resumer) load(group string, id storage.LogID) {
+	// open fails if the partition has another leader by now.
+	if p, err := r.m.partitions.open(group, id); err == nil && !p.store.loaded && !p.resuming {
+		assert.Reached("share: partition loaded for its dead letters")
+		p.resuming = true
+		r.loading++
 	}
 }
 

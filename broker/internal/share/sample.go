@@ -81,7 +81,7 @@ func (m *Manager) Sample(now clock.Instant) Sample {
 		for _, p := range loaded {
 			if p.started() {
 				if _, ok := deadLetterTopics[p.Group]; !ok {
-					deadLetterTopics[p.Group] = configValue(m.image.GroupConfigs(p.Group), deadLetterTopicConfig, "")
+					deadLetterTopics[p.Group], _ = m.broker.DeadLetterTopic(p.Group, m.image.GroupConfigs(p.Group))
 				}
 				sample.Partitions = append(sample.Partitions, m.samplePartition(p, deadLetterTopics[p.Group], now))
 			}

@@ -123,7 +123,10 @@ func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group s
 
 // groupSettingWarning explains why an accepted change will not do what the user expects, or returns "".
 func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kadm.AlterConfig) string {
-	if c.Name == deadLetterTopicSetting && (c.Op == kadm.DeleteConfig || *c.Value == "") {
+	if c.Name == deadLetterTopicSetting && c.Op == kadm.DeleteConfig {
+		return "pending and future dead letters go to the group's default topic, or are discarded if it has none; pawl group config shows it"
+	}
+	if c.Name == deadLetterTopicSetting && *c.Value == "" {
 		return "any dead letters that are still pending are discarded"
 	}
 	if c.Op == kadm.DeleteConfig {

@@ -97,10 +97,11 @@ func (r *redriveResult) write(w io.Writer) {
 
 // redriver is one run of the command.
 type redriver struct {
-	app       *App
-	client    *kgo.Client
-	producers map[string]*producer // by source topic
-	result    redriveResult
+	app            *App
+	client         *kgo.Client
+	producers      map[string]*producer // by source topic
+	result         redriveResult
+	isDefaultTopic bool // the brokers create result.Topic for its first dead letter
 
 	// consumed has the group's partitions. Any client that may write to the dead-letter topic can make up a dead
 	// letter, which must not lead the command to other topics.
@@ -202,11 +203,11 @@ func (r *redriver) loadGroup(ctx context.Context) (err error) {
 	}
 	for _, s := range settings {
 		if s.Key == deadLetterTopicSetting && s.Value != "" {
-			r.result.Topic = s.Value
+			r.result.Topic, r.isDefaultTopic = s.Value, s.Source == "default_config"
 			return nil
 		}
 	}
-	return fmt.Errorf("group %s: %s is not set: name its former dead-letter topic with --topic", group, deadLetterTopicSetting)
+	return fmt.Errorf("group %s: %s is empty: name its former dead-letter topic with --topic", group, deadLetterTopicSetting)
 }
 
 // unsentRanges returns the offsets of the dead-letter topic that no earlier run has passed, by partition.
@@ -228,6 +229,9 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 	// For an unknown topic, App.explain would advise a plain `pawl topic create`, whose topic would reject dead
 	// letters.
 	if errors.Is(err, kerr.UnknownTopicOrPartition) && r.app.undeleteAdvice(r.result.Topic) == "" {
+		if r.isDefaultTopic {
+			return nil, nil, nil
+		}
 		return nil, nil, fmt.Errorf("unknown: to create it as a dead-letter topic, run: %s", createDeadLetterTopicCommand(r.result.Topic))
 	}
 	if err != nil {

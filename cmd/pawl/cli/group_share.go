@@ -47,7 +47,7 @@ func explainBusyShareGroup(err error, group string) error {
 		return err
 	}
 	return fmt.Errorf("it has dead letters that are not written yet, or a new member: see pawl cluster health, and try again; "+
-		"to discard the dead letters, run: pawl group config %s --unset %s", group, deadLetterTopicSetting)
+		"to discard the dead letters, run: pawl group config %s --set %s=", group, deadLetterTopicSetting)
 }
 
 func (d *describedGroup) writeSharePartitions(w io.Writer) {

@@ -112,6 +112,39 @@ func TestShareGroupCommands(t *testing.T) {
 	p.refused(ExitFailure, "group workers: unknown", "group", "describe", "workers")
 }
 
+func TestRedriveFromTheDefaultTopic(t *testing.T) {
+	p, _ := realCluster(t, pawltest.Set("pawl.dead.letters.enable", "true"))
+	p.line("topic create jobs --partitions 1")
+	p.line("group seek workers --share --topic jobs --to start")
+	p.expect("group config workers", "errors.deadletterqueue.topic.name dlq.workers default_config")
+	p.expect("group redrive workers", "nothing to send")
+	p.ok("secret\n", "produce", "jobs")
+	p.reject("workers", 1)
+	if out, _ := p.redrive(ExitOK); !strings.Contains(out, "sent 1 record") {
+		t.Fatal(out)
+	}
+	p.expect("consume jobs --group workers --share --count 1", "^secret$")
+	p.ok("unwanted\n", "produce", "jobs")
+	p.reject("workers", 1)
+	p.line("group seek workers.redrive --share --topic dlq.workers --to end")
+	p.expect("group redrive workers", "nothing to send")
+
+	// A group that rejects its own dead letters gets no new ones.
+	p.line("topic create jobs2 --partitions 1")
+	p.line("group seek again --share --topic jobs2 --to start")
+	p.ok("a\n", "produce", "jobs2")
+	p.line("consume jobs2 --group again --share --ack reject --count 1")
+	p.await("group describe again", "lag 0 ")
+	p.line("group seek again --share --topic dlq.again --to start")
+	p.line("consume dlq.again --group again --share --ack reject --count 1")
+	p.await("group describe again", "dlq.again 0 1 1 0 ")
+}
+
+func TestTestClustersHaveKafkasQueueDefaults(t *testing.T) {
+	p, _ := realCluster(t)
+	p.expect("group config workers", "errors.deadletterqueue.topic.name (- )?default_config .* share.isolation.level read_uncommitted")
+}
+
 func TestQueueGainsAPartition(t *testing.T) {
 	p, _ := queue(t, false)
 	p.line("topic add-partitions jobs 1")
@@ -125,7 +158,7 @@ func TestResetKeepsPendingDeadLetters(t *testing.T) {
 	p.line("topic config dlq.jobs --set " + deadLetterEnableSetting + "=false")
 	p.ok("a", "produce", "jobs")
 	p.line("consume jobs --group workers --share --ack reject --count 1")
-	const seek, advice = "group seek workers --topic jobs --to end", "group config workers --unset " + deadLetterTopicSetting
+	const seek, advice = "group seek workers --topic jobs --to end", "group config workers --set " + deadLetterTopicSetting + "="
 	p.refused(ExitFailure, advice, strings.Fields(seek)...)
 	p.refused(ExitFailure, advice, "group", "delete", "workers")
 	p.expect("group describe workers", "lag 1 ")
@@ -202,7 +235,7 @@ func TestDocumentedResetOfAQueue(t *testing.T) {
 	p, _ := realCluster(t)
 	p.line("topic create jobs")
 	p.ok("a", "produce", "jobs")
-	p.line(regexp.MustCompile(`(?m)^pawl (group seek [^#\n]+)`).FindStringSubmatch(string(page))[1])
+	p.line(regexp.MustCompile(`(?m)^pawl (group seek workers [^#\n]+)`).FindStringSubmatch(string(page))[1])
 	p.expect("consume jobs --group workers --share --count 1", "^a$")
 }
 

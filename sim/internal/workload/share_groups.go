@@ -3,7 +3,9 @@ package workload
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -71,6 +73,13 @@ func shareGroups(s *Set) hooks {
 		groupIDs = append(groupIDs, g.ID)
 	}
 	w.observer = share.Attach(s.Cluster, groupIDs, w.load.DeadLetterTopic.Name, w.countEvent)
+	w.observer.DefaultTopics = map[string]string{}
+	for _, id := range groupIDs {
+		for _, prefix := range sharegroup.DeadLetterPrefixes {
+			name := fmt.Sprintf("%s%s-%08x", prefix, strings.ReplaceAll(id, ":", "-"), crc32.ChecksumIEEE([]byte(id)))
+			w.observer.DefaultTopics[name], s.CleanupTopics[name] = id, true
+		}
+	}
 	w.observer.Ignores = principal.IsProber
 	w.load.Checker = w.observer.Checker
 	return hooks{settings: w.settings(), topics: topics, prepare: w.prepare, start: w.start, verify: w.verify}
@@ -124,6 +133,12 @@ func (w *shareWorkload) drawGroups() {
 			configs["share.release.backoff.ms"] = []string{"30", "150"}[rng.IntN(2)]
 			configs["share.release.backoff.max.ms"] = "300"
 		}
+		if configs["share.isolation.level"] == "read_committed" && rng.IntN(2) == 0 {
+			delete(configs, "share.isolation.level") // it is the default
+		}
+		if _, isNamed := configs[metadata.DeadLetterTopicConfig]; !isNamed && rng.IntN(4) == 0 {
+			configs[metadata.DeadLetterTopicConfig] = ""
+		}
 		w.load.Groups = append(w.load.Groups, &sharegroup.Group{ID: id, Configs: configs})
 	}
 }
@@ -131,6 +146,7 @@ func (w *shareWorkload) drawGroups() {
 func (w *shareWorkload) settings() []metadata.Config {
 	run := &w.set.Config
 	settings := cluster.Settings{
+		cluster.Setting("default.replication.factor", run.Replication), // of the default dead-letter topics
 		cluster.Setting("share.coordinator.state.topic.num.partitions", sharegroup.TopicPartitions),
 		cluster.Setting("share.coordinator.state.topic.replication.factor", run.Replication),
 		cluster.Setting("share.coordinator.state.topic.min.isr", run.MinISR),
@@ -215,19 +231,20 @@ func (w *shareWorkload) verify() {
 	}
 	w.load.Timeout = liveness.ClientTimeout / 2
 	w.load.EndResets() // lets consumers rejoin the groups that the operator has emptied for a reset
+	if s.Config.Share.DeadLetters != noDeadLetters {
+		w.await(w.repairDeadLetters)
+	}
+	w.await(func() string { return w.describeFirst(w.observer.PendingLetter) })
 	// Many runs are unavailable for most of the load, so new clients continue for a moment.
 	clients := w.startClients()
 	s.RunFor(min(time.Second, cluster.Millis(s.Config.DurationMillis)/3))
 	s.stop(clients)
 
-	if s.Config.Share.DeadLetters != noDeadLetters {
-		w.await(w.repairDeadLetters)
-	}
 	clients = nil
 	for i, g := range w.load.Groups {
 		clients = append(clients, w.load.StartDrainer(fmt.Sprint("share-drainer-", i), g))
 	}
-	w.await(w.describeUnfinished)
+	w.await(func() string { return w.describeFirst(w.observer.Unfinished) })
 	s.stop(clients)
 	s.AwaitConvergence()
 	for _, m := range s.Machines {
@@ -268,11 +285,11 @@ func (w *shareWorkload) backlog() (count int64) {
 	return count
 }
 
-// describeUnfinished describes a record that some group has yet to finish, or returns "".
-func (w *shareWorkload) describeUnfinished() string {
+// describeFirst returns the first description of a share partition that is not "", if any.
+func (w *shareWorkload) describeFirst(describe func(share.Key) string) string {
 	for _, g := range w.load.Groups {
 		for _, id := range w.load.Partitions() {
-			if what := w.observer.Unfinished(share.Key{Group: g.ID, Log: id}); what != "" && w.observer.Applies() {
+			if what := describe(share.Key{Group: g.ID, Log: id}); what != "" && w.observer.Applies() {
 				return what
 			}
 		}

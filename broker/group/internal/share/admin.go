@@ -72,7 +72,7 @@ func (r *adminRequest) submit(change func(shard.Moment, *shard.Out) error, at sh
 func (r *adminRequest) run(at shard.Moment, out *shard.Out) {
 	change := r.change // a timeout clears it
 	call := &stateCall{groups: r.groups, group: r.group, request: sharestate.DeadLettersRequest}
-	if g, err := r.emptyGroup(); err == nil && sharestate.HasDeadLetterTopic(r.groups.shard.Image, r.group) {
+	if g, err := r.emptyGroup(); err == nil && sharestate.MayHaveDeadLetterTopic(r.groups.shard.Image, r.group) {
 		call.keys = slices.DeleteFunc(r.discards(g), func(k sharestate.Key) bool {
 			_, live := r.groups.shard.Image.LiveTopicByID(k.TopicID)
 			return !live

@@ -46,6 +46,9 @@ type shard struct {
 	orphans   component.Sweep // removes the state of deleted topics
 	orphansAt clock.Instant   // its next slice, or clock.Never
 
+	reminders component.Sweep // reminds leaders of pending dead letters
+	remindAt  clock.Instant   // its next slice, or clock.Never
+
 	staged      map[Key]*State // nil for a deletion
 	stagedBytes int            // at least the size of their records
 	replies     []wire.Reply   // the responses that wait for flush
@@ -54,7 +57,7 @@ type shard struct {
 }
 
 func newShard(cfg Config) *shard {
-	return &shard{cfg: cfg, flushAt: clock.Never, orphansAt: clock.Never}
+	return &shard{cfg: cfg, flushAt: clock.Never, orphansAt: clock.Never, remindAt: clock.Never}
 }
 
 // Replay implements coordination.Shard.
@@ -69,6 +72,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 	s.image = image
 	s.removeDeletedTopics(at, fx)
+	s.remindLeaders(at, fx)
 }
 
 // SetImage implements coordination.Shard.
@@ -129,13 +133,16 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effec
 }
 
 // NextWake implements coordination.Shard.
-func (s *shard) NextWake() clock.Instant { return min(s.flushAt, s.orphansAt) }
+func (s *shard) NextWake() clock.Instant { return min(s.flushAt, s.orphansAt, s.remindAt) }
 
 // Wake implements coordination.Shard.
 func (s *shard) Wake(at moment, fx *effects) {
-	if at.Now >= s.flushAt {
+	switch {
+	case at.Now >= s.flushAt:
 		s.flush(at, fx)
-	} else {
+	case at.Now >= s.remindAt:
+		s.remindLeaders(at, fx)
+	default:
 		s.removeDeletedTopics(at, fx)
 	}
 }
@@ -196,6 +203,9 @@ func (s *shard) flush(at moment, fx *effects) {
 					state.SnapshotEpoch = old.SnapshotEpoch + 1
 				}
 				r.Value = state.encode()
+				if state.hasArchiving() {
+					s.remindAt = min(s.remindAt, at.Now.Add(reminderInterval))
+				}
 			}
 			w.Records = append(w.Records, r)
 		}

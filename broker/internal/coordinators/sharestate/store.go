@@ -36,8 +36,9 @@ type State struct {
 
 // Store holds the state that the records of one partition of Topic describe. The zero value is empty.
 type Store struct {
-	states map[Key]*State
-	keys   component.Index // those of states, encoded
+	states    map[Key]*State
+	keys      component.Index // those of states, encoded
+	archiving component.Index // the part of keys with pending dead letters
 }
 
 // Replay applies a record. A nil value is a tombstone. Each record holds the whole state of its key, so the
@@ -50,6 +51,7 @@ func (s *Store) Replay(key, value []byte) error {
 	if value == nil {
 		delete(s.states, k)
 		s.keys.Remove(string(k.encode()))
+		s.archiving.Remove(string(k.encode()))
 		return nil
 	}
 	state, err := decodeState(value)
@@ -61,6 +63,11 @@ func (s *Store) Replay(key, value []byte) error {
 	}
 	if s.states[k] == nil {
 		s.keys.Add(string(k.encode()))
+	}
+	if state.hasArchiving() {
+		s.archiving.Add(string(k.encode()))
+	} else if old := s.states[k]; old != nil && old.hasArchiving() {
+		s.archiving.Remove(string(k.encode()))
 	}
 	s.states[k] = state
 	return nil

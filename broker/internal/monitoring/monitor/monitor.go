@@ -247,14 +247,16 @@ func (m *Monitor) Tick(in Input) (*health.Output, []Message) {
 // buildLocalReport builds the node's own report. commits are the offsets that groups coordinated by this node
 // have committed in partitions that this node leads. The peers' reports add those of other coordinators.
 func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
+	ownQueues := m.defaultQueues(v)
+	queues := slices.Clone(ownQueues)
 	for _, p := range m.peers.withRecentReport(in.Now) {
-		commits = append(commits, p.report.Commits...)
+		commits, queues = append(commits, p.report.Commits...), append(queues, p.report.Queues...)
 	}
 	// Sampling every replica is expensive. Do it only to measure lag or traffic, to name corrupt, diverged or trailing
 	// replicas, symptoms and failing remote logs, or when the failure predictor needs its next input.
 	failing := v.Replicas.Corrupt + v.Replicas.Diverged + v.Replicas.Trailing + v.Tiering.FailingLogs + v.Tiering.KeptObjects
 	failing += v.Replicas.Waiting + v.Replicas.Failing
-	if len(commits) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || hasManyProducerIDs(v) || m.predictions.windowEnded(v.Uptime) {
+	if len(commits)+len(queues) > 0 || m.traffic.changed(&v.Sample) || failing > 0 || hasManyProducerIDs(v) || m.predictions.windowEnded(v.Uptime) {
 		detailed := in.Sample(telemetry.WithPartitions)
 		v.Topics, v.Partitions = detailed.Topics, detailed.Partitions
 	}
@@ -269,6 +271,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 		Events:     m.rebalances.observe(&v.Sample),
 		Abstention: v.abstention, // why the node takes no part in the metadata quorum, or nil
 		Dirs:       reportDirs(v.Dirs),
+		Queues:     ownQueues,
 	}
 	m.localReport.JournalDir, m.localReport.JournalFull = truncateText(v.Journal.Path, maxPathBytes), v.Journal.Full
 	m.localReport.CannotReach = unresponsivePeers(v, m.runningSince)
@@ -276,7 +279,7 @@ func (m *Monitor) buildLocalReport(v *view, in Input, commits []groupCommits) {
 	m.symptoms.observe(v, &m.localReport)
 	warnings := m.predictions.observe(v, commits, &m.localReport)
 	local := m.checks.run(v, &m.hostReport)
-	problems := slices.Concat(local, lagging, warnings, abandonedGroups(v))
+	problems := slices.Concat(local, lagging, warnings, abandonedGroups(v), unsentDeadLetters(v, queues, commits))
 	m.localReport.addGroupProblems(v, fullDirsLast(problems, m.localReport.Dirs), commits)
 	if v.controller == v.Node {
 		m.localReport.SilentVoters = silentVoters(v)

@@ -53,6 +53,7 @@ type report struct {
 	SilentVoters []health.Problem `json:"silentVoters,omitempty"` // from the controller
 	Events       []health.Event   `json:"events,omitempty"`
 	Commits      []groupCommits   `json:"commits,omitempty"` // groups' offsets in partitions that the receiver leads
+	Queues       []defaultQueue   `json:"queues,omitempty"`
 	Usage        health.Usage     `json:"usage,omitzero"`
 	predictionReport
 
@@ -95,7 +96,7 @@ func (r report) encode(maxBytes int) []byte {
 			return payload
 		}
 		shrunk := halve(&r.Usage.Topics) || halve(&r.Usage.Lags) ||
-			halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) ||
+			halve(&r.Queues) || halve(&r.Commits) || halve(&r.Forecasts) || halve(&r.Events) || halve(&r.Log) || halve(&r.Problems) ||
 			halve(&r.EmptyGroups) ||
 			halve(&r.Dirs) || halve(&r.PeerFailures) || halve(&r.Symptoms)
 		if !shrunk {

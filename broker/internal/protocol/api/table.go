@@ -137,7 +137,9 @@ var table = []*API{
 	{Key: kmsg.ShareGroupDescribe, Client: versions(1, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(describe),
 		Errors: perEntry("GroupIDs>Groups")},
 	{Key: kmsg.ShareFetch, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
-	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
+	// From LevelSafeDefaults, a share coordinator sends it to remind a leader of pending dead letters.
+	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel(),
+		Peer: &Peer{Version: 2, Link: ShareStateLink}},
 	{Key: kmsg.AddRaftVoter, Client: versions(0, 1), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.RemoveRaftVoter, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.InitializeShareGroupState, Client: versions(0, 0), Route: ShareCoordinator, ACL: onCluster(clusterAction),

@@ -44,7 +44,16 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchM
 	n.Table.LogChanged = m.LogChanged
 	coordinators.OnConfirmed = m.LeadershipConfirmed
 
-	handle := func(r wiring.Request) { m.HandleRequest(r.Caller, r.Request, n.Moment()) }
+	handle := func(r wiring.Request) {
+		if _, isClient := admission.ClientOf(r); isClient {
+			m.HandleRequest(r.Caller, r.Request, n.Moment())
+			return
+		}
+		for _, k := range sharestate.Reminded(r.Body) {
+			m.Resume(k)
+		}
+		n.Reply(r.Caller, r.Body.ResponseKind())
+	}
 	n.Handlers.Register(kmsg.ShareFetch, handle)
 	n.Handlers.Register(kmsg.ShareAcknowledge, handle)
 	return c, wiring.Hooks{

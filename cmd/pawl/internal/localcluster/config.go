@@ -53,6 +53,8 @@ func (c Config) allSettings() []string {
 		"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0", "group.streams.assignment.interval.ms=0",
 		"pawl.recovery.wait.ms=0", // no fault here loses synced data
 		"group.consumer.heartbeat.interval.ms=500",
+		// An application reads what it would read from Kafka, since safer defaults would hide its bugs.
+		"pawl.isolation.level=read_uncommitted", "pawl.dead.letters.enable=false", "offsets.retention.minutes=10080",
 		"offsets.topic.num.partitions=3",
 		"transaction.state.log.num.partitions=3",
 	}, c.Settings...)

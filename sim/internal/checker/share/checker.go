@@ -36,11 +36,12 @@ const (
 	CheckAdded         = "added partitions are consumed from their start"
 	CheckReplay        = "share state survives compaction"
 
-	CheckDelivered   = "share consumers get the committed records"
-	CheckIsolation   = "read_committed share groups get no aborted or open records"
-	CheckGaps        = "acquired offsets have their records"
-	CheckLetterCopy  = "dead letters keep their records"
-	CheckDescription = "described share offsets match the stored state"
+	CheckDelivered     = "share consumers get the committed records"
+	CheckIsolation     = "read_committed share groups get no aborted or open records"
+	CheckGaps          = "acquired offsets have their records"
+	CheckLetterCopy    = "dead letters keep their records"
+	CheckLetterPrivacy = "a default dead-letter topic reveals no record"
+	CheckDescription   = "described share offsets match the stored state"
 )
 
 // Host gives the checker what only the simulator knows.

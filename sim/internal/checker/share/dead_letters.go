@@ -2,6 +2,7 @@ package share
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,9 +22,23 @@ const letterHeaderPrefix = "__dlq.errors."
 // letterHeaders is the number of those headers.
 const letterHeaders = 7
 
-// DeadLetterCommitted checks a committed record of the dead-letter topic. Its headers must name a record that a share
-// partition has discarded, and it must be a faithful copy of that record.
+// DeadLetterCommitted checks a committed record of the dead-letter topic that a group names. Its headers must name a
+// record that a share partition has discarded, and it must be a faithful copy of that record.
 func (c *Checker) DeadLetterCommitted(letter record.Record) {
+	c.checkLetter(letter, (*partition).isCopiedBy)
+}
+
+// DefaultLetterCommitted is DeadLetterCommitted for the default topic of a group, which must reveal no part of a record.
+func (c *Checker) DefaultLetterCommitted(group string, letter record.Record) {
+	described, own := splitHeaders(letter)
+	if letter.Key != nil || letter.Value != nil || own != nil || described["group"] != group {
+		c.host.Violate(CheckLetterPrivacy, "the default topic of group %q has %q with key %q and headers %q", group, described, letter.Key, own)
+	}
+	c.host.Count("dead letter in a default topic")
+	c.checkLetter(letter, func(*partition, record.Offset, record.Record, []record.Header) bool { return true })
+}
+
+func (c *Checker) checkLetter(letter record.Record, isCopy func(*partition, record.Offset, record.Record, []record.Header) bool) {
 	now := c.tick() // advances the checker's logical clock
 	described, own := splitHeaders(letter)
 	index, indexErr := strconv.Atoi(described["partition"])
@@ -43,7 +58,7 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 			continue
 		}
 		isDiscarded = true
-		if p.isCopiedBy(offset, letter, own) {
+		if isCopy(p, offset, letter, own) {
 			isFaithful = true
 			p.letters[offset] = now
 		}
@@ -67,6 +82,17 @@ func (c *Checker) checkNoLetterPending(p *partition, e *stateEpoch) {
 			}
 		}
 	}
+}
+
+// PendingLetter describes a dead letter that a share partition has yet to write, or returns "".
+func (c *Checker) PendingLetter(key Key) string {
+	p := c.partition(key)
+	for _, b := range p.snapshot.Batches {
+		if b.State == Archiving && p.current() != nil {
+			return fmt.Sprintf("a dead letter stays pending without consumers: %v, offset %d", p, b.Base)
+		}
+	}
+	return ""
 }
 
 // MaxLetterBytes is the max.message.bytes of the dead-letter topic.

@@ -27,6 +27,8 @@ type Observer struct {
 	cluster         *cluster.Cluster
 	groupIDs        []string
 	deadLetterTopic string
+	// DefaultTopics has the group of each name that a default dead-letter topic may have.
+	DefaultTopics map[string]string
 	// Ignores, if set, selects the clients whose requests are not checked, because the brokers deny them.
 	Ignores func(clientID string) bool
 
@@ -122,12 +124,15 @@ func (o *Observer) Violate(check, format string, args ...any) {
 
 // replicated passes the records of a committed batch to the checker, if they are share state or dead letters.
 func (o *Observer) replicated(p history.Partition, b *cleanup.Batch) {
-	if p.Topic != metadata.ShareGroupState && p.Topic != o.deadLetterTopic || !o.Applies() {
+	group, isDefault := o.DefaultTopics[p.Topic]
+	if p.Topic != metadata.ShareGroupState && p.Topic != o.deadLetterTopic && !isDefault || !o.Applies() {
 		return
 	}
 	for i := range b.Records {
 		if r := b.Records[i].Record; p.Topic == o.deadLetterTopic {
 			o.DeadLetterCommitted(r)
+		} else if isDefault {
+			o.DefaultLetterCommitted(group, r)
 		} else {
 			o.StateCommitted(r.Key, r.Value)
 		}
@@ -166,14 +171,15 @@ func (o *Observer) settings(image metadata.Image, group string) Settings {
 			backoff.Max = min(backoff.Max, cluster.Millis(millis))
 		}
 	}
+	topic, isNamed := values["errors.deadletterqueue.topic.name"]
 	return Settings{
 		Backoff:       backoff,
 		LockDuration:  time.Duration(number("share.record.lock.duration.ms")) * time.Millisecond,
 		DeliveryLimit: int16(number("share.delivery.count.limit")),
 		MaxLocks:      number("share.partition.max.record.locks"),
-		ReadCommitted: values["share.isolation.level"] == "read_committed",
+		ReadCommitted: values["share.isolation.level"] != "read_uncommitted",
 		FromEarliest:  values["share.auto.offset.reset"] == "earliest",
-		DeadLetters:   values["errors.deadletterqueue.topic.name"] != "",
+		DeadLetters:   topic != "" || !isNamed && image.FeatureLevel() >= metadata.LevelSafeDefaults,
 		CopyRecords:   values["errors.deadletterqueue.copy.record.enable"] == "true",
 	}
 }
@@ -224,7 +230,8 @@ func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
 		case *kmsg.ShareAcknowledgeRequest:
 			group = body.GroupID
 		}
-		if group == nil || o.Ignores != nil && o.Ignores(ev.ClientID) {
+		isReminder := ev.Peer != wire.NoPeer
+		if group == nil || isReminder || o.Ignores != nil && o.Ignores(ev.ClientID) {
 			return
 		}
 		if image := m.Node.Image(); m.Serving() && image.FeatureLevel() >= metadata.LevelQueues {

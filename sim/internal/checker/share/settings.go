@@ -9,7 +9,7 @@ type Settings struct {
 	MaxLocks      int64 // share.partition.max.record.locks
 	ReadCommitted bool
 	FromEarliest  bool // share.auto.offset.reset is earliest
-	DeadLetters   bool // a dead-letter topic is named
+	DeadLetters   bool // the group has a dead-letter topic
 	CopyRecords   bool // dead letters have the key and value
 	Backoff       Backoff
 }

@@ -85,12 +85,15 @@ type Setting struct {
 	Values []string
 }
 
+// DeadLetterPrefixes are the values that the operator gives errors.deadletterqueue.topic.name.prefix.
+var DeadLetterPrefixes = []string{"dlq.", "dlq.sh"}
+
 // BrokerSettings are the cluster-wide settings that the operator changes. It leaves them alone in runs that may
 // delete the dead-letter topic (BreakDeadLetters), because the brokers could then create that topic automatically,
 // without the run's replication settings.
 var BrokerSettings = []Setting{
 	{"errors.deadletterqueue.auto.create.topics.enable", []string{"true", "false"}},
-	{"errors.deadletterqueue.topic.name.prefix", []string{"dlq.", "dlq.sh"}},
+	{"errors.deadletterqueue.topic.name.prefix", DeadLetterPrefixes},
 	{"group.share.max.release.backoff.ms", []string{"100", "60000"}},
 }
 

@@ -50,3 +50,25 @@ func testBlockedDeadLetters(t *testing.T, binary string) {
 	run("consume jobs --group workers --share --count 3")
 	c.awaitSent("consumer-lag", 0, "resolved")
 }
+
+// testDefaultDeadLetters follows the advice for a group without settings, whose topic cannot be created at first.
+func testDefaultDeadLetters(t *testing.T, binary string) {
+	c := newCluster(t, binary, 3, "share.coordinator.state.topic.num.partitions=3", "num.partitions=3")
+	c.Start()
+	c.CreateTopic("jobs", 1)
+	c.produce("jobs", 2, 10)
+	run := func(line string) { c.MustRun(strings.Fields(line)...) }
+	run("group seek workers --share --topic jobs --to start")
+	run("cluster config --set pawl.topic.policy.max.partitions=1")
+	run("consume jobs --group workers --share --ack reject --count 2")
+	c.awaitSent("dead-letters-blocked", 0, "firing")
+	c.await("health", func(out output) bool {
+		return slices.ContainsFunc(out.Problems, func(p finding) bool { return strings.Contains(p.Cause, "dlq.workers cannot be created") })
+	})
+	run("topic create dlq.workers --config errors.deadletterqueue.group.enable=true --partitions 1")
+	c.awaitSent("dead-letters-blocked", 0, "resolved")
+	c.awaitSent("dead-letters", 0, "firing")
+	run("group redrive workers")
+	c.awaitSent("dead-letters", 0, "resolved")
+	c.AwaitOutput("lag 2\n", "group", "describe", "workers")
+}

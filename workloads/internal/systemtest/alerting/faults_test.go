@@ -27,6 +27,7 @@ func TestFaults(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, string){
 		"full disk": testFullDisk, "corruption": testCorruption, "node down": testNodeDown, "lost quorum": testLostQuorum,
 		"rules and silences": testRulesAndSilences, "broken monitoring": testBrokenMonitoring, "blocked dead letters": testBlockedDeadLetters,
+		"default dead letters": testDefaultDeadLetters,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

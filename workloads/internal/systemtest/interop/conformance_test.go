@@ -70,7 +70,7 @@ func compareWithKafka(t *testing.T, c suites.Configuration) {
 		<-interrupted.Done()
 		return
 	}
-	pawl := startConformanceNodes(t, c, nil, func(_ []string, config string) { startPawlNode(t, config) })
+	pawl := startConformanceNodes(t, c, suites.PawlSettings, func(_ []string, config string) { startPawlNode(t, config) })
 
 	config := differential.Config{
 		Kafka: addressesByName(kafka), Pawl: addressesByName(pawl), Suites: suites.All,

@@ -79,6 +79,7 @@ func TestExampleQueue(t *testing.T) {
 	for line := range strings.Lines(strings.ReplaceAll(string(setup), "\\\n", "")) {
 		e.cluster.MustRun(strings.Fields(line)[1:]...)
 	}
+	e.cluster.MustRun("group", "config", "workers", "--set", "errors.deadletterqueue.copy.record.enable=true")
 	e.args, e.output = []string{"Worker", e.brokers}, e.committedValues("results")
 	client := e.cluster.Client(kgo.DefaultProduceTopic("jobs"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	var results, invalid []string
@@ -97,7 +98,7 @@ func TestExampleQueue(t *testing.T) {
 	e.start()
 	e.awaitProgress()
 	e.stopInput()
-	for topic, want := range map[string][]string{"results": results, "dlq.jobs": invalid} {
+	for topic, want := range map[string][]string{"results": results, "dlq.workers": invalid} {
 		slices.Sort(want)
 		e.app.await(func() error {
 			got := slices.Compact(slices.Sorted(slices.Values(e.committedValues(topic)())))

@@ -36,6 +36,7 @@ var alertInputs = map[string][]input{
 	"PawlAbandonedGroups":         {{"pawl_health_problems", `kind="abandoned-groups"`, "0+0", "1+0"}},
 	"PawlLimitNear":               {{"pawl_health_problems", `kind="limit-near"`, "0+0", "1+0"}},
 	"PawlDeadLettersBlocked":      {{"pawl_health_problems", `kind="dead-letters-blocked"`, "0+0", "1+0"}},
+	"PawlDeadLetters":             {{"pawl_health_problems", `kind="dead-letters"`, "0+0", "1+0"}},
 	"PawlObjectStoreFailing":      {{"pawl_remote_failing_seconds", "", "2+0", "0+60"}},
 	"PawlRequestsFailing":         {{"pawl_health_problems", `kind="requests-failing"`, "0+0", "1+0"}},
 	"PawlRemoteLogFailing":        {{"pawl_health_problems", `kind="remote-log-failing"`, "0+0", "1+0"}},

@@ -113,7 +113,7 @@ pageTest("a share group has start offsets", "groups", async (page) => {
   await click(page, "workers");
   await see(page, "Start offset", "th");
   await see(page, /^samples0100120.*worker-1/, "tr");
-  await see(page, "The group has no dead-letter topic");
+  await see(page, "Topicdlq.workers", "dl");
   await screenshot(page, "group-workers");
 });
 

@@ -86,11 +86,15 @@ var replicaSettings = []string{"broker.session.timeout.ms=60000", "replica.fetch
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
 var coordinatorSettings = []string{
 	"offsets.topic.num.partitions=1",
+	"offsets.retention.minutes=10080", // Kafka's default
 	"transaction.state.log.num.partitions=1",
 	"group.initial.rebalance.delay.ms=0",
 	"group.streams.initial.rebalance.delay.ms=0",
 	"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0", "group.streams.assignment.interval.ms=0",
 }
+
+// PawlSettings give pawl the defaults of Kafka's share groups.
+var PawlSettings = []string{"pawl.isolation.level=read_uncommitted", "pawl.dead.letters.enable=false"}
 
 var shareSettings = []string{
 	"share.coordinator.state.topic.num.partitions=1",

@@ -27,6 +27,10 @@ final class Settings {
             settings.remove("ssl.client.auth");
         }
         node.listeners.addTo(settings);
+        // The tests expect Kafka's defaults.
+        settings.put("pawl.isolation.level", "read_uncommitted");
+        settings.put("pawl.dead.letters.enable", "false");
+        settings.putIfAbsent("offsets.retention.minutes", "10080");
         if (node.hasAuthorizer()) {
             settings.merge("super.users", "User:" + Listeners.SUPER_USER, (others, own) -> others + ";" + own);
         } else {

@@ -1,0 +1,24 @@
+package metadata
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDefaultDeadLetterTopicsAreValidAndDistinct(t *testing.T) {
+	b, seen := BrokerConfig{featureLevel: LevelSafeDefaults}, map[string]bool{}
+	long := strings.Repeat("x", 300)
+	for _, group := range []string{"workers", "a b", "a:b", "a-b", "Büro/é", "\xff", "..", long, long + "y"} {
+		name, isDefault := b.DeadLetterTopic(group, nil)
+		if !isDefault || seen[name] || !strings.HasPrefix(name, "dlq.") || ValidateTopicName(name) != nil {
+			t.Errorf("group %q has the topic %q", group, name)
+		}
+		seen[name] = true
+	}
+	if name, _ := b.withStatic(Config{"errors.deadletterqueue.topic.name.prefix", ""}).DeadLetterTopic("jobs", nil); name != "dlq.jobs" {
+		t.Errorf("without a prefix, the topic is %q", name)
+	}
+	if name, _ := (BrokerConfig{featureLevel: LevelSafeDefaults - 1}).DeadLetterTopic("jobs", nil); name != "" {
+		t.Errorf("below the level, the topic is %q", name)
+	}
+}
