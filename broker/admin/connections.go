@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/internal/handshakes"
+	"github.com/pawlbroker/pawl/broker/internal/web/receipt"
 )
 
 const (
@@ -36,6 +37,7 @@ type connectionLimit struct {
 // once the handler has read the body, and only if no pipelined request follows.
 type connection struct {
 	*handshakes.Conn
+	socket   *receipt.Conn
 	listener *connectionLimit
 	cancel   context.CancelFunc
 
@@ -56,7 +58,8 @@ func (l *connectionLimit) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-	return &connection{Conn: l.handshakes.Wrap(conn), listener: l, client: clientID{host: host}}, nil
+	socket := receipt.Wrap(conn)
+	return &connection{Conn: l.handshakes.Wrap(socket), socket: socket, listener: l, client: clientID{host: host}}, nil
 }
 
 func connectionOf(conn net.Conn) *connection {
@@ -70,7 +73,7 @@ func connectionOf(conn net.Conn) *connection {
 func connectionContext(ctx context.Context, conn net.Conn) context.Context {
 	c := connectionOf(conn)
 	ctx, c.cancel = context.WithCancel(ctx)
-	return context.WithValue(ctx, connectionKey{}, c)
+	return context.WithValue(c.socket.Attach(ctx), connectionKey{}, c)
 }
 
 // setConnectionPrincipal records the login of a request on its connection.
@@ -147,7 +150,7 @@ func (c *connection) Close() error {
 }
 
 // CloseWrite lets net/http deliver an error response to a client that is still sending.
-func (c *connection) CloseWrite() error { return c.Conn.Conn.(*net.TCPConn).CloseWrite() }
+func (c *connection) CloseWrite() error { return c.socket.CloseWrite() }
 
 func (c *connection) Write(p []byte) (written int, err error) {
 	for chunk := range slices.Chunk(p, writeChunkBytes) {

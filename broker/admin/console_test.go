@@ -14,7 +14,10 @@ import (
 )
 
 type recordPage struct {
-	Records    []struct{ Value struct{ Data string } }
+	Records []struct {
+		Partition, Offset int64
+		Value             struct{ Data string }
+	}
 	Start, End string
 	More       bool
 }
@@ -61,9 +64,13 @@ func TestRecordBrowsing(t *testing.T) {
 	f.check(f.beginTransaction("C", "t").EndTransaction(t.Context(), kgo.TryCommit))
 	f.beginTransaction("O", "t")
 	f.await("topics/t/records?committed=true", `"data":"C"`)
-	if all, committed := browse(tail).values(), browse(tail+"&committed=true").values(); all != "ACO" || committed != "C" {
+	if all, committed := browse(tail+"&committed=false").values(), browse(tail).values(); all != "ACO" || committed != "C" {
 		t.Errorf("got %q with %q committed, want ACO with C", all, committed)
 	}
+	aborted := browse(tail + "&committed=false").Records[0]
+	single := fmt.Sprintf("topics/t/records/%d/%d", aborted.Partition, aborted.Offset)
+	f.expect(single, 404, "no committed record")
+	f.expect(single+"?committed=false", 200, `"data":"A"`)
 	f.expect("transactions?open=true", 200, `"topics":[{"topic":"t","partitions":[0]}]`)
 }
 

@@ -46,6 +46,9 @@ func TestACLsApply(t *testing.T) {
 	names := []string{"shown", "hidden"}
 	f.createTopics(1, names...)
 	for _, name := range names {
+		f.check(f.client.ProduceSync(t.Context(), &kgo.Record{Topic: name, Value: []byte(name)}).FirstErr())
+	}
+	for _, name := range names {
 		f.beginTransaction(name, names...)
 		consumer := f.newClient(kgo.ConsumerGroup(name), kgo.ConsumeTopics(names...))
 		f.check(consumer.CommitRecords(t.Context(), consumer.PollFetches(t.Context()).Records()...))
@@ -65,7 +68,7 @@ func TestACLsApply(t *testing.T) {
 		return acls
 	}
 	grant(kadm.NewACLs().Topics("shown").Groups("shown").TransactionalIDs("shown"), kadm.OpDescribe)
-	f.await("topics", `"records":2,"sizeBytes":null`, as("alice"))
+	f.await("topics", `"records":3,"sizeBytes":null`, as("alice"))
 	for _, path := range append(filteredPaths, "group?id=shown") {
 		f.expect(path, 401, "authentication is required")
 		if body := f.expect(path, 200, "", as("alice")); strings.Contains(body, "hidden") {

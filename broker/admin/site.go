@@ -169,7 +169,7 @@ func (s *site) registryHandler() http.Handler {
 
 // proxyHandler returns the routes of pawl.proxy.listen.
 func (s *site) proxyHandler() http.Handler {
-	proxy := httpproxy.New(s.cluster, s.schemas())
+	proxy := httpproxy.New(s.cluster, s.schemas(), s.broker.Identity().Config)
 	s.closers = append(s.closers, proxy.Close)
 	s.broker.WatchLimits(proxy.ConsumerLimits)
 	return proxy

@@ -20,7 +20,7 @@ const (
 
 // consumer is a consumer instance: a consumer that an HTTP caller creates by name, and that the proxy keeps between
 // requests. Its Kafka client keeps it in its group but consumes nothing on its own. Instead, poll fetches from the
-// instance's positions, which move only when a response has been sent or the caller seeks.
+// instance's positions, which move only when a response has been received or the caller seeks.
 type consumer struct {
 	consumerConfig
 	key           consumerKey
@@ -39,6 +39,8 @@ type consumer struct {
 	closeClient  func()
 	subscription subscription
 	polls        int
+
+	delivery delivery
 
 	// mu guards the positions, which rebalances change in the background.
 	mu        sync.Mutex

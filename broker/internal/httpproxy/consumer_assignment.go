@@ -106,6 +106,7 @@ func (c *consumer) groupOptions() []kgo.Opt {
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) { c.removePartitions(partitions) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 			if len(partitions) > 0 {
+				c.settleDelivery()
 				c.tryAutoCommit(ctx, client) // after a failure, the next owner delivers some records again
 			}
 			c.removePartitions(partitions)

@@ -29,8 +29,8 @@ type consumerConfig struct {
 }
 
 // parseConsumerConfig accepts each value as a JSON string, number or boolean.
-func parseConsumerConfig(fields map[string]json.RawMessage) (consumerConfig, error) {
-	cfg := consumerConfig{format: binaryFormat, reset: kclient.Latest, autoCommit: true, minBytes: 1, timeout: defaultPollTimeout}
+func parseConsumerConfig(fields map[string]json.RawMessage, isolation kclient.Isolation) (consumerConfig, error) {
+	cfg := consumerConfig{format: binaryFormat, reset: kclient.Latest, autoCommit: true, isolation: isolation, minBytes: 1, timeout: defaultPollTimeout}
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		value := string(fields[key])
 		if value == "null" {
@@ -73,7 +73,9 @@ func (c *consumerConfig) set(key, value string) (want string, known bool) {
 		valid = lower == "true" || lower == "false"
 		want = "true or false"
 	case "isolation.level":
-		c.isolation, valid = parseIsolation(lower)
+		if valid = value == ""; !valid {
+			c.isolation, valid = parseIsolation(lower)
+		}
 		want = "read_uncommitted or read_committed"
 	case "fetch.min.bytes":
 		c.minBytes = max(int(number), 1)

@@ -22,7 +22,7 @@ import (
 //
 // It fetches in rounds until the page, the body of the response, has enough records or the time is up. The rounds
 // advance cursors, which are copies of the instance's positions. The positions follow only once the page has been
-// sent, so a failed response skips no records.
+// received (delivery.go), so a failed response skips no records.
 func poll(r *request, c *consumer) (any, error) {
 	if r.http.Method == http.MethodHead { // it would consume records without delivering them
 		r.w.Header().Set("Allow", http.MethodGet)
@@ -62,10 +62,9 @@ func poll(r *request, c *consumer) (any, error) {
 			break
 		}
 	}
+	hasRecords := !page.isEmpty()
 	if sent := page.send(r); sent {
-		for position, cursor := range p.cursors {
-			c.move(position, cursor.topicID, cursor.offset)
-		}
+		c.deliver(r, p.cursors, hasRecords)
 	}
 	return responded{}, nil
 }

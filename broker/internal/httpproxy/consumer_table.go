@@ -59,6 +59,7 @@ func (t *consumerTable) add(c *consumer) error {
 		defer t.running.Done()
 		c.turn <- struct{}{} // wait for the request in progress, and keep others out
 		c.expiry.Stop()
+		c.settleDelivery() // frees its socket
 		c.disconnect()
 	})
 	return nil
@@ -157,6 +158,7 @@ func onConsumer(e func(*request, *consumer) (any, error)) endpoint {
 		stop := context.AfterFunc(c.ctx, cancel)
 		defer stop()
 		r.ctx = ctx
+		c.settleDelivery()
 		return e(r, c)
 	}
 }
@@ -173,7 +175,7 @@ func createConsumer(r *request) (any, error) {
 	if err := r.decodeBody(&fields); err != nil {
 		return nil, err
 	}
-	cfg, err := parseConsumerConfig(fields)
+	cfg, err := parseConsumerConfig(fields, r.isolation)
 	if err != nil {
 		return nil, err
 	}

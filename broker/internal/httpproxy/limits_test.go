@@ -58,7 +58,7 @@ func FuzzBody(f *testing.F) {
 		isClientError := func(err error) bool { return fmt.Sprint(access.CodeOf(err))[0] == '4' }
 		var fields map[string]json.RawMessage
 		if decodeJSON(text, &fields) == nil {
-			if cfg, err := parseConsumerConfig(fields); err == nil && (!isValidName(cfg.name) || !cfg.format.isValid()) || err != nil && !isClientError(err) {
+			if cfg, err := parseConsumerConfig(fields, 0); err == nil && (!isValidName(cfg.name) || !cfg.format.isValid()) || err != nil && !isClientError(err) {
 				t.Fatalf("%+v, %v", cfg, err)
 			}
 		}

@@ -35,6 +35,7 @@ type Node interface {
 type Proxy struct {
 	node      Node
 	registry  *schemas.Service
+	isolation kclient.Isolation // the default
 	consumers consumerTable
 	mux       *http.ServeMux
 }
@@ -79,12 +80,13 @@ var routes = []route{
 }
 
 // New returns a proxy without consumer instances.
-func New(node Node, registry *schemas.Service) *Proxy {
+func New(node Node, registry *schemas.Service, config metadata.BrokerConfig) *Proxy {
 	p := &Proxy{
 		node: node, registry: registry,
 		consumers: consumerTable{byKey: map[consumerKey]*consumer{}},
 		mux:       http.NewServeMux(),
 	}
+	p.isolation, _ = parseIsolation(config.Text(metadata.IsolationConfig))
 	methods := map[string][]string{}
 	for _, r := range routes {
 		p.mux.Handle(r.method+" "+r.path, p.handler(r.endpoint))

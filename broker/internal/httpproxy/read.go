@@ -25,7 +25,10 @@ func readRecords(r *request) (any, error) {
 	if offset < 0 {
 		return nil, access.Errorf(http.StatusBadRequest, "the parameter offset is required")
 	}
-	isolation, ok := parseIsolation(r.http.URL.Query().Get("isolation_level"))
+	isolation, ok := r.isolation, true
+	if text := r.http.URL.Query().Get("isolation_level"); text != "" {
+		isolation, ok = parseIsolation(text)
+	}
 	if !ok {
 		return nil, access.Errorf(http.StatusBadRequest, "isolation_level: want read_uncommitted or read_committed")
 	}
@@ -65,10 +68,10 @@ func readRecords(r *request) (any, error) {
 	}
 }
 
-// parseIsolation parses a value of isolation.level, or "" for the default.
+// parseIsolation parses a value of isolation.level.
 func parseIsolation(text string) (kclient.Isolation, bool) {
 	if text == "read_committed" {
 		return kclient.ReadCommitted, true
 	}
-	return kclient.ReadUncommitted, text == "" || text == "read_uncommitted"
+	return kclient.ReadUncommitted, text == "read_uncommitted"
 }

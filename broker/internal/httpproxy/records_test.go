@@ -135,8 +135,11 @@ func TestReadIsBoundedAndIsolated(t *testing.T) {
 		check(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: fmt.Append(nil, i)}).FirstErr())
 		check(t, producer.EndTransaction(t.Context(), commit))
 	}
-	c.in("json").expectValues("/topics/t/partitions/0/records?offset=0", "0 1")
-	c.in("json").expectValues("/topics/t/partitions/0/records?offset=0&isolation_level=read_committed&timeout=30000", "1")
+	c.in("json").expectValues("/topics/t/partitions/0/records?offset=0&isolation_level=read_uncommitted", "0 1")
+	c.in("json").expectValues("/topics/t/partitions/0/records?offset=0&timeout=30000", "1")
+	instance := c.newInstance("g", true)
+	instance.expect("POST /assignments", partitionZero, "204")
+	instance.expectValues("/records", "1")
 
 	// These records compress to a small part of one Fetch response.
 	c.createTopic("large", 1)

@@ -101,6 +101,14 @@ func readableTopic(r *request) (*metadata.Topic, error) {
 	return r.authorizedTopic(opRead)
 }
 
+// isolationParam omits open and aborted transactions, unless the parameter committed is false.
+func (q *query) isolationParam() kclient.Isolation {
+	if q.choiceParam("committed", "true", "false") == "true" {
+		return kclient.ReadCommitted
+	}
+	return kclient.ReadUncommitted
+}
+
 // parseRecordQuery reads the query parameters. The arguments of intParam are the name, the default, the
 // minimum and the maximum. A default of -1 marks a parameter that was not given.
 func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
@@ -112,15 +120,13 @@ func parseRecordQuery(r *request, t *metadata.Topic) (recordQuery, error) {
 		minTimestamp: r.query.intParam("time", -1, 0, math.MaxInt64),
 		after:        r.query.cursorParam("after"),
 		before:       r.query.cursorParam("before"),
+		isolation:    r.query.isolationParam(),
 		selector: &selector{
 			contains:      []byte(r.query.Get("contains")),
 			conditions:    r.query.conditionsParam("where"),
 			decode:        newDecodeFunc(r),
 			maxFieldBytes: previewBytes,
 		},
-	}
-	if r.query.boolParam("committed") {
-		q.isolation = kclient.ReadCommitted
 	}
 	if i := r.query.intParam("partition", -1, 0, int64(t.Partitions)-1); i >= 0 {
 		q.partitions = q.partitions[i : i+1]
@@ -219,8 +225,15 @@ func getRecord(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	notFound := access.Errorf(http.StatusNotFound, "topic %s has no record at partition %q, offset %q",
-		t.Name, r.pathValue("partition"), r.pathValue("offset"))
+	isolation, what := r.query.isolationParam(), "record"
+	if r.query.err != nil {
+		return nil, r.query.err
+	}
+	if isolation == kclient.ReadCommitted {
+		what = "committed record"
+	}
+	notFound := access.Errorf(http.StatusNotFound, "topic %s has no %s at partition %q, offset %q",
+		t.Name, what, r.pathValue("partition"), r.pathValue("offset"))
 	index, indexErr := strconv.ParseUint(r.pathValue("partition"), 10, 31)
 	offset, offsetErr := strconv.ParseUint(r.pathValue("offset"), 10, 62) // 62 bits, so that offset+1 cannot overflow
 	p, ok := r.image.Partition(t.ID, int32(index))
@@ -229,7 +242,7 @@ func getRecord(r *request) (any, error) {
 	}
 	s := scan{
 		partition: p.Index,
-		fetch:     newFetchFunc(r, p, kclient.ReadUncommitted),
+		fetch:     newFetchFunc(r, p, isolation),
 		hold:      r.hold,
 		from:      int64(offset),
 		to:        int64(offset) + 1,

@@ -59,7 +59,7 @@ function details(view, record, path) {
   const omitted = record.headerCount - headers.length;
   const truncated = omitted > 0 || [key, value, ...headers.map((header) => header.value)].some((p) => p?.truncated || p?.decoded?.json?.truncated);
   const failure = h("p", "notice critical");
-  const loadMore = () => call(`${path}/${partition}/${offset}`, { signal: view.signal })
+  const loadMore = () => call(`${path}/${partition}/${offset}?committed=false`, { signal: view.signal })
     .then(async (response) => element.replaceWith(details(view, (await response.json()).data)))
     .catch((error) => fill(failure, messageOf(error)));
   const element = h("div", "record-details",

@@ -25,14 +25,14 @@ function toolbar(view) {
     field("Key or value contains", input(view, "contains", { type: "search" })),
     field("Filter by field", input(view, "where", { type: "search", placeholder: "status=paid && total>100", spellcheck: false,
       title: "A field, one of = != < <= > >= ~ (contains), and a value. Fields may start with key. or header." })),
-    checkbox(view, "committed", "Committed only"),
+    checkbox(view, "uncommitted", "Include open and aborted transactions"),
     button("Refresh", () => view.update({})));
 }
 
 /** @param {View} view */
-function queryOf({ params: { from, offset, time, partition, contains, where, committed, after, before } }) {
+function queryOf({ params: { from, offset, time, partition, contains, where, uncommitted, after, before } }) {
   const startsAtNewest = !from || from === "live";
-  const shared = { partition, contains, committed, where: where?.split(" && ") };
+  const shared = { partition, contains, committed: uncommitted && "false", where: where?.split(" && ") };
   if (after || before) return { ...shared, after, before, order: before ? "newest" : "oldest" };
   return {
     ...shared,
