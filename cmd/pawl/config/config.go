@@ -258,6 +258,8 @@ func (l *loader) apply(settings []setting) error {
 			return fmt.Errorf("%s: %w %q: %s", s.source, ErrUnknown, s.key, cmp.Or(didYouMean(s.key), "see docs/reference/configuration.md"))
 		case security.Owns(s.key): // not ignored: readSecurity validates and applies it
 		case providerKey.MatchString(s.key): // not ignored: resolveReferences reads it
+		case def == nil && isMisspelled(s.key) && dataKey.MatchString(suggestKey(s.key)):
+			l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf("%s: %s has no effect; %s", s.source, s.key, didYouMean(s.key)))
 		case def == nil && isMisspelled(s.key):
 			l.warnings = append(l.warnings, fmt.Sprintf("ignoring %s: %s", s.key, didYouMean(s.key)))
 		case def == nil || def.Inert:

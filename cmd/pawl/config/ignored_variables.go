@@ -16,8 +16,8 @@ import (
 //   - A misspelled security key is an error.
 //   - Any other request for TLS or SASL is kept in l.securityRequests. checkIgnoredSecurity decides on it later,
 //     when the listeners are known.
-//   - A misspelled quorum key, or a shell command that computes the node's id or voters, is kept in
-//     l.unsafeSettings. Entries there stop a new node, and are warnings on a node that has data.
+//   - A misspelled key for the quorum or for keeping data, or a shell command that computes the node's id or voters,
+//     is kept in l.unsafeSettings. Entries there stop a new node, and are warnings on a node that has data.
 //   - Anything else is a warning.
 
 // quorumKeys are the keys without which a node would form a separate cluster, so a misspelling is
@@ -25,6 +25,9 @@ import (
 var quorumKeys = []string{bootstrapKey, votersKey}
 
 var (
+	// dataKey matches the keys that decide when data is deleted, or how many copies of it are kept.
+	dataKey = regexp.MustCompile(`retention\.(ms|minutes|hours|bytes)$|cleanup\.policy|compaction\.lag|^log\.cleaner\.enable|^delete\.topic|` +
+		`replication\.factor|min\.(isr|insync)|^unclean\.|^pawl\.(commit|flush)$`)
 	// securityName and securityValue recognize a variable that asks for TLS or SASL.
 	securityName  = regexp.MustCompile(`(?i)_(SSL|M?TLS|SASL|JAAS|SCRAM|OAUTH(BEARER)?|KERBEROS|(KEY|TRUST)_?STORE|CERT(IFICATE)?S?|SECURITY|AUTH(ENTICATION)?|(BROKER|CLIENT)_(USER|PASSWORD)S?)(_|$)`)
 	securityValue = regexp.MustCompile(`(?i)(^|[,:\s])(SSL|SASL_SSL|SASL_PLAINTEXT)(://|\s*,|\s*$)`)
@@ -63,7 +66,7 @@ func (l *loader) ignoreVariable(s setting) error {
 		l.securityRequests = append(l.securityRequests, securityRequest{"TLS or SASL is requested, but " + problem, s.value})
 	case commandVariable.MatchString(name):
 		l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf("environment variable %s: pawl runs no commands; set %s", name, strings.TrimSuffix(name, "_COMMAND")))
-	case slices.Contains(quorumKeys, suggestion):
+	case slices.Contains(quorumKeys, suggestion), dataKey.MatchString(suggestion) && s.value != "":
 		l.unsafeSettings = append(l.unsafeSettings, problem)
 	case suggestion != "":
 		l.warnings = append(l.warnings, problem)

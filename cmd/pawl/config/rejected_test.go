@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/broker/host"
 )
 
 // loadFields loads space-separated flags, KAFKA_ variables and lines of a file.
@@ -92,4 +94,38 @@ func FuzzSecureControllerListener(f *testing.F) {
 			t.Error("accepted")
 		}
 	})
+}
+
+func TestMisspelledDataVariableStopsOnlyANewNode(t *testing.T) {
+	used := t.TempDir()
+	dirs, err := host.OpenDirectories([]string{used}, 1, "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dirs[0].Close()
+	for variable, meant := range map[string]string{
+		"KAFKA_LOG_RETENTION_HOUR=-1":                             "KAFKA_LOG_RETENTION_HOURS",
+		"KAFKA_CFG_LOG_RETENTON_BYTES=-1":                         "KAFKA_CFG_LOG_RETENTION_BYTES",
+		"KAFKA_RETENTION_MS=-1":                                   "KAFKA_LOG_RETENTION_MS",
+		"KAFKA_LOG_CLEANUP_POLICIE=compact":                       "KAFKA_LOG_CLEANUP_POLICY",
+		"KAFKA_OFFSET_RETENTION_MINUTES=99999":                    "KAFKA_OFFSETS_RETENTION_MINUTES",
+		"KAFKA_DELETE_TOPICS_ENABLE=false":                        "KAFKA_DELETE_TOPIC_ENABLE",
+		"KAFKA_DEFAULT_REPLICATON_FACTOR=3":                       "KAFKA_DEFAULT_REPLICATION_FACTOR",
+		"KAFKA_MIN_IN_SYNC_REPLICAS=2":                            "KAFKA_MIN_INSYNC_REPLICAS",
+		"KAFKA_TRANSACTION_STATE_LOG_MIN_IRS=2":                   "KAFKA_TRANSACTION_STATE_LOG_MIN_ISR",
+		"KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTR=3": "share.coordinator.state.topic.replication.factor",
+	} {
+		if _, err := load(t, "", []string{variable}); !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "did you mean "+meant+"?") {
+			t.Errorf("%s on a new node: %v", variable, err)
+		}
+		s, err := load(t, "", []string{variable}, "--data-dir="+used)
+		if err != nil || !strings.Contains(strings.Join(s.Warnings, "\n"), meant) {
+			t.Errorf("%s on a node with data: %v, with the warnings %q", variable, err, s.Warnings)
+		}
+	}
+	for _, harmless := range []string{"KAFKA_NUM_PARTITION=3", "KAFKA_LOG_RETENTION_HOUR=", "KAFKA_CONFLUENT_LICENSE_TOPIC_REPLICATION_FACTOR=1"} {
+		if _, err := load(t, "", []string{harmless}); err != nil {
+			t.Errorf("%s: %v", harmless, err)
+		}
+	}
 }
