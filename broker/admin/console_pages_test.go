@@ -23,7 +23,7 @@ func TestConsumersAndChartsOfATopic(t *testing.T) {
 
 	admin := as("admin")
 	f.expect("topics/t/groups", 200, `"total":3`, admin)
-	f.await("topics/t/groups?search=live", `"memberCount":1,"topics":["t"],"lag":0,"clients":["reader"]`, admin)
+	f.await("topics/t/groups?search=live", `"memberCount":1,"topics":["t"],"lag":0,"lagIncomplete":true,"clients":["reader"]`, admin)
 	f.await("topics/t/series", `"name":"consumer_lag","topic":"t","group":"hidden-group","stepMs":10000`, admin)
 	f.await("group/series?id=g", `"topic":"hidden-topic"`, admin)
 	for _, path := range []string{"topics/t/groups", "topics/t/series", "group/series?id=g", "group/reset?id=g&topic=t", "users", "acls"} {

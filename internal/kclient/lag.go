@@ -168,14 +168,21 @@ func (p *Position) measure(groupType string, logStart int64, fetched FetchOffset
 }
 
 // Lag returns the sum of the known lags of the group's positions, and whether it is meaningful: no error has left a lag
-// out, and not all are unknown.
+// out, and it is not a 0 that omits a partition.
 func (g *Group) Lag() (sum int64, complete bool) {
 	complete = g.Offsets.Err == nil
-	anyKnown := len(g.Positions) == 0
+	anyUnknown := false
 	for _, p := range g.Positions {
 		sum += max(p.Lag, 0)
 		complete = complete && (p.Lag >= 0 || p.noPosition)
-		anyKnown = anyKnown || p.Lag >= 0
+		anyUnknown = anyUnknown || p.Lag < 0
 	}
-	return sum, complete && anyKnown
+	return sum, complete && (sum > 0 || !anyUnknown)
+}
+
+// LagIsLowerBound reports whether Lag omits a partition, or counts from a position that the group has not committed.
+func (g *Group) LagIsLowerBound() bool {
+	return g.Offsets.Err != nil || slices.ContainsFunc(g.Positions, func(p *Position) bool {
+		return p.Lag < 0 || g.Type != Share && p.Committed < 0 && p.HasRecords
+	})
 }

@@ -38,7 +38,8 @@ func (a *App) groupList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List groups of all types",
 		Long: `List groups of all types. A group's lag covers the topics that you may describe.
-It is "-", or null in JSON, if the group has no partition there or the lag of one is unknown.`,
+It is "-", or null in JSON, if the group has no partition there or its lag is unknown.
+It ends with "+", or has lag_incomplete in JSON, if it is only a lower bound.`,
 		Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
@@ -53,9 +54,9 @@ It is "-", or null in JSON, if the group has no partition there or the lag of on
 					Group string `json:"group"`
 					State string `json:"state"`
 					Type  string `json:"type"`
-					Lag   *int64 `json:"lag"`
+					listedLag
 				}
-				var lags map[string]*int64
+				var lags map[string]listedLag
 				wide.measure(ctx, func(ctx context.Context) { lags = measureLags(ctx, client, groups) })
 				lines := []line{}
 				for _, g := range groups.Sorted() {
@@ -64,8 +65,7 @@ It is "-", or null in JSON, if the group has no partition there or the lag of on
 				return a.Print(lines, func(w io.Writer) {
 					Row(w, wide.cells("GROUP", "STATE", "TYPE", "LAG")...)
 					for _, l := range lines {
-						lag := formatKnown(l.Lag, func(n int64) string { return fmt.Sprint(n) })
-						Row(w, wide.cells(l.Group, l.State, l.Type, lag)...)
+						Row(w, wide.cells(l.Group, l.State, l.Type, l.cell())...)
 					}
 				})
 			})

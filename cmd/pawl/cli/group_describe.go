@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,7 +78,11 @@ func (a *App) groupDescribe() *cobra.Command {
 }
 
 func (d *describedGroup) write(w io.Writer) {
-	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %d\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, d.Lag)
+	lag := fmt.Sprint(d.Lag)
+	if d.Lag == 0 && slices.ContainsFunc(d.Partitions, func(c describedCommit) bool { return c.Lag < 0 }) {
+		lag = "unknown"
+	}
+	fmt.Fprintf(w, "group %s, %s, %s, %s, coordinator %d, lag %s\n", terminal.Quote(d.Group), d.Type, d.State, plural.Count(len(d.Members), "member"), d.Coordinator, lag)
 	if d.LagIncomplete {
 		fmt.Fprintln(w, "some partitions have no commit or an unknown lag, so the total is a lower bound")
 	}
@@ -181,8 +186,8 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 		Group: g.ID, Type: g.Type, State: g.State, Protocol: g.Assignor, Coordinator: g.Coordinator,
 		Members: []describedMember{}, Partitions: []describedCommit{}, Rebalances: append([]wire.Rebalance{}, rebalances...),
 	}
-	lag, complete := g.Lag()
-	d.Lag, d.LagIncomplete = lag, !complete
+	d.Lag, _ = g.Lag()
+	d.LagIncomplete = g.LagIsLowerBound()
 	if millis, ok := wire.GetTag(&g.Offsets.Tags, wire.TagExpiry); ok {
 		d.Expires = new(time.UnixMilli(millis).UTC())
 	}
@@ -200,8 +205,6 @@ func newDescribedGroup(g *kclient.Group) (*describedGroup, error) {
 			c.Member = p.Members[0]
 		}
 		d.Partitions = append(d.Partitions, c)
-		isFromFetches := g.Type != kclient.Share && p.Committed < 0 && p.HasRecords
-		d.LagIncomplete = d.LagIncomplete || p.Lag < 0 || isFromFetches
 	}
 	return d, err
 }

@@ -5,6 +5,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -124,7 +125,22 @@ func (s partitionSizes) total(t kadm.TopicDetail) *int64 {
 	return &sum
 }
 
-func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGroups) map[string]*int64 {
+// listedLag is a group's lag in a list. Its zero value is an unknown lag.
+type listedLag struct {
+	Lag        *int64 `json:"lag"`
+	Incomplete bool   `json:"lag_incomplete,omitempty"` // Lag is a lower bound
+}
+
+func (l listedLag) cell() string {
+	return formatKnown(l.Lag, func(n int64) string {
+		if l.Incomplete {
+			return fmt.Sprint(n, "+")
+		}
+		return fmt.Sprint(n)
+	})
+}
+
+func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGroups) map[string]listedLag {
 	var groups []*kclient.Group
 	for id, g := range listed {
 		groups = append(groups, &kclient.Group{ID: id, Type: strings.ToLower(g.GroupType), Coordinator: g.Coordinator})
@@ -133,11 +149,11 @@ func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGrou
 	c.Describe(groups...)
 	c.LoadOffsets(groups...)
 	c.MeasureLag(func(kclient.TopicPartition) bool { return true }, groups...)
-	lags := map[string]*int64{}
+	lags := map[string]listedLag{}
 	for _, g := range groups {
 		// A group without positions may have them in topics that the user may not describe.
 		if lag, complete := g.Lag(); complete && g.Err == nil && len(g.Positions) > 0 {
-			lags[g.ID] = &lag
+			lags[g.ID] = listedLag{&lag, g.LagIsLowerBound()}
 		}
 	}
 	return lags

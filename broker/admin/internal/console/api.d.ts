@@ -179,6 +179,8 @@ declare namespace API {
     memberCount: number;
     topics: string[];
     lag: number | null;
+    /** The lag is only a lower bound. */
+    lagIncomplete?: boolean;
   }
 
   /** Its lag, members and clients are those in one topic. */

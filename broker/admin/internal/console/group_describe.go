@@ -56,7 +56,7 @@ func (g *group) setMembers(r *request, d *kclient.Group, shows func(topic string
 func (g *group) setPositions(r *request, d *kclient.Group) {
 	r.warnOf(d.Offsets.Err, "group %q", g.ID)
 	if lag, complete := d.Lag(); complete {
-		g.Lag = &lag
+		g.Lag, g.LagIncomplete = &lag, d.LagIsLowerBound()
 	}
 	for _, p := range d.Positions {
 		r.warnOf(p.OffsetErr, "group %q, %s/%d", g.ID, p.Route.Topic, p.Route.Partition)

@@ -28,6 +28,8 @@ type group struct {
 	MemberCount int             `json:"memberCount"`
 	Topics      []string        `json:"topics"`
 	Lag         *int64          `json:"lag"`
+	// LagIncomplete says that Lag is only a lower bound.
+	LagIncomplete bool `json:"lagIncomplete,omitempty"`
 
 	members    []member
 	rebalances []wire.Rebalance

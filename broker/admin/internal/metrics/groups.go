@@ -24,7 +24,8 @@ func (p *progress) add(other progress) {
 	p.records += other.records
 	p.ageMillis = max(p.ageMillis, other.ageMillis)
 	p.unknown = p.unknown || other.unknown
-	p.noPosition = p.noPosition && other.noPosition
+	p.noPosition = p.noPosition || other.noPosition
+	p.lowerBound = p.lowerBound || other.lowerBound
 }
 
 // writeGroupCounts counts all groups that this node coordinates, and as omitted what the sample does not describe.
@@ -51,7 +52,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 			continue
 		}
 		groupLabel := label("consumergroup", g.ID)
-		total := progress{lag: lag{noPosition: len(g.Offsets) > 0}}
+		var total progress
 		// A group's offsets are sorted by topic, so the last row of byTopic accumulates currentTopic. That row
 		// is added with the topic's first admitted offset. A topic without any has no row, and counts only in
 		// the group's total.
@@ -62,7 +63,7 @@ func writeGroups(w *writer, groups []telemetry.Group, lags [][]lag, limits *seri
 				byPartition.add(groupLabel.and(partitionLabels(o.Topic, o.Partition)), p)
 				if o.Topic != currentTopic {
 					currentTopic = o.Topic
-					byTopic.add(groupLabel.and(label("topic", currentTopic)), progress{lag: lag{noPosition: true}})
+					byTopic.add(groupLabel.and(label("topic", currentTopic)), progress{})
 				}
 			}
 			total.add(p)
@@ -96,10 +97,17 @@ func writeProgress(w *writer, byPartition, byTopic, byGroup rows[progress]) {
 	committed.write(w.gauge("kafka_consumergroup_current_offset", "Committed offset of a group that this node coordinates."), offset)
 	byTopic.write(w.gauge("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets in a topic."), offset)
 
+	byGroup.write(w.gauge("pawl_consumergroup_lag_incomplete", "1 if a group's lag is unknown or only a lower bound."), func(p progress) int64 {
+		if p.unknown || p.lowerBound {
+			return 1
+		}
+		return 0
+	})
+
 	// Omit the rows with an unknown lag: a sum without some partitions would look as if the lag had
-	// fallen. A partition without a position may never get one, so a sum needs only one partition that has.
+	// fallen. A partition without a position may never get one, so a sum that lacks it is omitted only if it is 0.
 	for _, r := range []*rows[progress]{&byPartition, &byTopic, &byGroup} {
-		*r = slices.DeleteFunc(*r, func(p row[progress]) bool { return p.item.unknown || p.item.noPosition })
+		*r = slices.DeleteFunc(*r, func(p row[progress]) bool { return p.item.unknown || p.item.noPosition && p.item.records == 0 })
 	}
 	byPartition.write(w.gauge("kafka_consumergroup_lag", "Records in the log from the committed offset on, or else from the group's last known position."), records)
 	byTopic.write(w.gauge("kafka_consumergroup_lag_sum", "Lag of a group in a topic, in records."), records)

@@ -24,6 +24,7 @@ type lag struct {
 	records, ageMillis int64 // ageMillis is the estimated age of the oldest unconsumed record
 	unknown            bool  // the log's bounds are not known
 	noPosition         bool  // there is no commit, and the leader knows no position
+	lowerBound         bool  // there is no commit, and the log has records
 }
 
 type partitionID struct {
@@ -137,6 +138,7 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]bounds)
 			lags[i].unknown = true
 			continue
 		}
+		lags[i].lowerBound = p.offset < 0 && log.start < log.end
 		if p.offset < 0 {
 			p.offset = log.fetched.Of(p.reader)
 		}
@@ -147,7 +149,7 @@ func (t *lagTracker) estimate(positions []position, ends map[partitionID]bounds)
 		}
 		p.offset = log.end - records // the oldest record that counts
 		millis, precise := line.age(p.offset)
-		lags[i] = lag{records: records, ageMillis: millis}
+		lags[i].records, lags[i].ageMillis = records, millis
 		if !precise {
 			coarse[p] = true
 		}

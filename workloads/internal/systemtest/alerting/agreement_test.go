@@ -183,6 +183,53 @@ func TestStoppedGroupHasOneLagWhereItHasNoCommit(t *testing.T) {
 	})
 }
 
+// A group has read all of partition 0 and stopped. It has no commit in partition 1.
+func TestUnknownLagIsNeverZero(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, testcluster.Build(t, "."), 1)
+	c.Start()
+	c.CreateTopic("t", 2)
+	produce := func(partition int32) {
+		c.must(c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: partition}).FirstErr())
+	}
+	commit := func(partition int32) {
+		commits := kadm.Offsets{}
+		commits.AddOffset("t", partition, 1, -1)
+		c.must(kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "g", commits))
+	}
+	expect := func(inList, inConsole, sum, incomplete string) {
+		t.Helper()
+		testcluster.Await(t, func() error {
+			list, err := c.Run("group", "list", "--wide")
+			metrics := get(c.Nodes[0], "/metrics")
+			series := func(name string) string {
+				_, rest, _ := strings.Cut(metrics, name+`{consumergroup="g"} `)
+				value, _, _ := strings.Cut(rest, "\n")
+				return value
+			}
+			cells := strings.Fields(list)
+			if err != nil || len(cells) == 0 {
+				return fmt.Errorf("group list: %v: %s", err, list)
+			}
+			shown := console[struct {
+				Lag           any
+				LagIncomplete bool
+			}](c.Nodes[0], "group?id=g")
+			return agree("the lag", fmt.Sprintln(inList, inConsole, sum, incomplete), map[string]string{"the list, the console and the metrics": fmt.Sprintln(
+				cells[len(cells)-1], shown, series("pawl_consumergroup_lag_records"), series("pawl_consumergroup_lag_incomplete"))})
+		})
+	}
+	produce(0)
+	produce(1)
+	commit(0)
+	c.join(c.Client(), "g", stopped, nil)
+	expect("-", "{<nil> false}", "", "1")
+	produce(0)
+	expect("1+", "{1 true}", "1", "1")
+	commit(1)
+	expect("1", "{1 false}", "1", "0")
+}
+
 // fetch sends one Fetch for a partition of the topic t to its leader.
 func (c *cluster) fetch(client *kgo.Client, partition int32, offset int64) {
 	topics, err := kadm.NewClient(client).ListTopics(c.t.Context(), "t")

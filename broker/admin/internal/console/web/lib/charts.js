@@ -18,7 +18,7 @@ const decimalSteps = Array.from({ length: 45 }, (_, i) => [1, 2, 5][i % 3] * 10 
 export const clusterMetrics = [
   { name: "bytes_in", title: "Produced", format: byteRate, steps: binarySteps },
   { name: "bytes_out", title: "Consumed", format: byteRate, steps: binarySteps },
-  { name: "consumer_lag", title: "Consumer lag", format: compact },
+  { name: "consumer_lag", title: "Consumer lag (lower bound)", format: compact },
   { name: "produce_p99_us", title: "Produce latency, p99", format: (us) => duration(us / 1000) },
   { name: "sync_p99_us", title: "Sync latency, p99", format: (us) => duration(us / 1000) },
   { name: "log_bytes", title: "Log size", format: bytes, steps: binarySteps },
@@ -37,11 +37,11 @@ export const topicMetrics = [
   clusterMetrics[0],
   clusterMetrics[1],
   { name: "records_in", title: "Records produced", format: (n) => `${compact(n)}/s` },
-  { name: "consumer_lag", title: "Lag by group", format: compact },
+  { name: "consumer_lag", title: "Lag by group (lower bound)", format: compact },
 ];
 
 /** @type {Metric[]} */
-export const groupMetrics = [{ name: "consumer_lag", title: "Lag by topic", format: compact }];
+export const groupMetrics = [{ name: "consumer_lag", title: "Lag by topic (lower bound)", format: compact }];
 
 /** The series of topics and groups are kept for a day. */
 export const usageRanges = [...ranges.keys()].slice(0, 4);

@@ -3,7 +3,7 @@ import { groupMetrics, rangePicker, usageGrid, usageRanges } from "../lib/charts
 import { pager, search } from "../lib/controls.js";
 import { actionButton, openDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { count, plural, sentence, time, unknown } from "../lib/format.js";
+import { count, groupLag, plural, sentence, time, unknown } from "../lib/format.js";
 import { badge, card, clip, empty, groupLink, heading, inline, link, meter, muted, nodeLink, partitionLinks, stats, table, topicLink } from "../lib/ui.js";
 import { facts, problemItem } from "./alerts.js";
 import { configTable } from "./configs.js";
@@ -26,7 +26,7 @@ export function groupsPage(view) {
         ["Topics", ({ topics }) => clip(inline(topics.slice(0, maxTopics).map(topicLink), topics.length > maxTopics && muted(`+${topics.length - maxTopics}`)))],
         ["Coordinator", (g) => nodeLink(g.coordinator)],
         ["Members", (g) => count(g.memberCount), "number"],
-        ["Lag", (g) => count(g.lag), "number"],
+        ["Lag", (g) => groupLag(g), "number"],
       ]), pager(view, page));
     }),
   ];
@@ -51,7 +51,7 @@ export function groupPage(view) {
       return [
         stats(
           ["State", badge(group.state)],
-          ["Lag", count(group.lag)],
+          ["Lag", groupLag(group)],
           ["Members", count(group.memberCount)],
           ["Protocol", group.type],
           ["Assignor", clip(group.assignor || unknown)],

@@ -41,7 +41,7 @@ function clusterStats(cluster, health) {
     ["Topics", count(cluster.topics), "including internal"],
     ["Partitions", count(cluster.partitions), replicationBadge(cluster)],
     health && ["Produced", byteRate(total("bytes_in")), `${compact(total("records_in"))} records/s`],
-    health && ["Consumed", byteRate(total("bytes_out")), `${compact(total("consumer_lag"))} records behind`],
+    health && ["Consumed", byteRate(total("bytes_out")), `at least ${compact(total("consumer_lag"))} records behind`],
     health && ["Log size", bytes(total("log_bytes")), "including replicas"],
   );
 }

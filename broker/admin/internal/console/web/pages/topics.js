@@ -2,7 +2,7 @@ import { rangePicker, topicMetrics, usageGrid, usageRanges } from "../lib/charts
 import { checkbox, pager, search, tabs } from "../lib/controls.js";
 import { actionButton } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { bytes, count, time, unknown } from "../lib/format.js";
+import { bytes, count, groupLag, time, unknown } from "../lib/format.js";
 import { badge, card, clip, groupLink, heading, inline, link, muted, nodeLink, replicationBadge, stats, table, topicLink } from "../lib/ui.js";
 import { configPanel } from "./configs.js";
 import { produceRecord } from "./produce.js";
@@ -80,7 +80,7 @@ const consumerPanel = (view, path) => [h("div", "toolbar", search(view, "Search 
   const page = await get(path, { page: view.params.page, search: view.params.search });
   return card("", table(page.items, view.params.search ? "No groups match." : "No group has members or offsets in this topic.", [
     ["Group", (g) => clip(groupLink(g.id))],
-    ["Lag in this topic", (g) => count(g.lag), "number"],
+    ["Lag in this topic", (g) => groupLag(g), "number"],
     ["State", (g) => badge(g.state)],
     ["Protocol", (g) => g.type],
     ["Consumers", (g) => count(g.memberCount), "number"],
