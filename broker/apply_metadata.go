@@ -178,7 +178,7 @@ type topicDefaults struct {
 func (n *Node) updateTopicDefaults() (changed bool) {
 	c := &n.cluster
 	before := c.topicDefaults
-	c.topicDefaults = topicDefaults{metadata.DescribeTopicConfigs(nil, c.brokerConfig), c.image().MinISR(&metadata.Topic{})}
+	c.topicDefaults = topicDefaults{metadata.DescribeTopicConfigs(nil, c.brokerConfig), c.image().ChosenMinISR(nil)}
 	sameValue := func(a, b metadata.ConfigValue) bool { return a.Value == b.Value && a.Null == b.Null }
 	return before.minISR != c.topicDefaults.minISR || !slices.EqualFunc(before.values, c.topicDefaults.values, sameValue)
 }
@@ -187,7 +187,7 @@ func (n *Node) updateTopicDefaults() (changed bool) {
 func (n *Node) reconfigureTopics(delta metadata.Delta, at partition.Moment) {
 	configured := slices.Values(delta.Configured)
 	defaultsChanged := len(delta.BrokerConfigs) > 0 && n.updateTopicDefaults()
-	if defaultsChanged || delta.FeatureLevel >= metadata.LevelQuorumCommit { // a static pawl.commit now applies
+	if defaultsChanged || delta.FeatureLevel >= metadata.LevelQuorumCommit { // a static pawl.commit or another minimum ISR may now apply
 		configured = n.Image().AllTopics()
 	}
 	for t := range configured {

@@ -36,6 +36,8 @@ import (
 //     acts on it (KIP-966). Setting it per broker is INVALID_CONFIG. Lowering it to the
 //     ISR size or below clears a partition's ELR, whose members will lack the records
 //     that are committed from then on.
+//   - A cluster-wide default.replication.factor below the min.insync.replicas that topics
+//     inherit is INVALID_CONFIG.
 //   - With validate-only the response is the same, but there are no records.
 
 func init() { handle((*Controller).AlterConfigs) }
@@ -188,7 +190,8 @@ func (d *draft) alterTopic(name string, ops []configOp, replaceAll bool) error {
 	if err := d.checkTieringDisabled(t, after); err != nil {
 		return err
 	}
-	if err := d.checkMinISRPolicy(t, d.image.MinISR(t), d.image.MinISR(&metadata.Topic{Configs: after})); err != nil {
+	replicas := d.image.FewestReplicas(t.ID)
+	if err := d.checkMinISRPolicy(t, d.image.MinISRFor(before, replicas), d.image.MinISRFor(after, replicas)); err != nil {
 		return err
 	}
 	records, err := d.localSettingRecords(t, ops, requested)
@@ -246,19 +249,7 @@ func (d *draft) alterBroker(name string, ops []configOp, replaceAll bool) error 
 		return err
 	}
 	records = append(records, releaseDefaults(d.image, node, ops)...)
-	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record {
-		// A lower default of min.insync.replicas may let partitions commit again, which ends their ELRs.
-		if next.MinISR(&metadata.Topic{}) >= d.image.MinISR(&metadata.Topic{}) {
-			return nil
-		}
-		var elrChanges []metadata.Record
-		for t := range next.AllTopics() {
-			if next.MinISR(t) < d.image.MinISR(t) {
-				elrChanges = append(elrChanges, d.clearELRs(d.image, next, t.ID)...)
-			}
-		}
-		return elrChanges
-	})
+	return d.addConfigRecords(records, func(next metadata.Image) []metadata.Record { return d.clearAllELRs(d.image, next) })
 }
 
 // checkAlertConfig allows pawl.alert settings only cluster-wide. Any node may send the notifications, so
@@ -285,7 +276,7 @@ func (d *draft) addConfigRecords(records []metadata.Record, consequences func(ne
 	if err != nil {
 		return err
 	}
-	if err := d.checkDefaultsPolicy(next); err != nil {
+	if err := cmp.Or(d.checkDefaultsPolicy(next), checkReplicationDefaults(d.image, next)); err != nil {
 		return err
 	}
 	return d.add(append(records, consequences(next)...)...)

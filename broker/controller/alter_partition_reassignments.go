@@ -23,7 +23,8 @@ import (
 //   - A reassignment completes once all target replicas are in sync, which may be
 //     immediately. If it only removes replicas, the first target replica must also have
 //     verified its log, unlike in Kafka.
-//   - It replaces the partition's planned move, if there is one.
+//   - It replaces the partition's planned move, if there is one. With another number of
+//     replicas, it ends the topic's following of the cluster's size.
 //   - A new reassignment replaces one in progress. The original replicas stay until it
 //     completes. Replicas that were being added and are not in the new target are
 //     abandoned, whereas Kafka keeps them. An abandoned replica stops catching up. If it may
@@ -91,7 +92,8 @@ func (c *Controller) AlterPartitionReassignments(image metadata.Image, req *kmsg
 			switch {
 			case err != nil:
 			case !repeated:
-				err = b.reassignTo(partition, target)
+				choosesFactor := entry.Replicas != nil && !keepFactor && len(target) != len(plannedReplicas(b.image, partition))
+				err = b.reassignTo(partition, target, choosesFactor)
 				if err == nil {
 					accepted[name] = target
 				}
@@ -139,7 +141,12 @@ func (b *batch) reassignmentTarget(name partitionName, replicas []int32, keepFac
 
 // reassignTo starts a reassignment. It first removes the partition's planned move, which is a reassignment
 // that a rebalance plan has queued but not started.
-func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID) error {
+func (b *batch) reassignTo(p *metadata.Partition, target []metadata.NodeID, choosesFactor bool) error {
+	if choosesFactor {
+		if err := b.add(b.fixFactor(p.Topic)...); err != nil {
+			return err
+		}
+	}
 	if _, planned := b.image.PlannedMove(p.Topic, p.Index); planned {
 		if err := b.add(removeMoveRecord(p)); err != nil {
 			return err

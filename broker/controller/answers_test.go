@@ -201,7 +201,7 @@ func TestDescribeConfigsReportsSources(t *testing.T) {
 					t.Errorf("a secret is told: %+v", c)
 				}
 			case "default.replication.factor":
-				if *c.Value != "1" || c.Source != kmsg.ConfigSourceDefaultConfig {
+				if *c.Value != "2" || c.Source != kmsg.ConfigSourceDefaultConfig {
 					t.Errorf("%+v", c)
 				}
 			}

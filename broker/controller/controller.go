@@ -109,16 +109,19 @@ type Controller struct {
 	FromClient bool
 	fence      linkwire.Fence // set if that request is a cluster link's
 
-	partial partialCopies
-	unclean *candidate.Unclean // may be nil
+	partial  partialCopies
+	unmarked map[metadata.TopicID]bool // see deferMarks
+	unclean  *candidate.Unclean        // may be nil
 }
 
 // New returns a controller.
-func New(cfg Config) *Controller { return &Controller{cfg: cfg, partial: partialCopies{}} }
+func New(cfg Config) *Controller {
+	return &Controller{cfg: cfg, partial: partialCopies{}, unmarked: map[metadata.TopicID]bool{}}
+}
 
 // WithContext returns a controller for one request.
 func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
-	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial, unclean: c.unclean}
+	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial, unmarked: c.unmarked, unclean: c.unclean}
 }
 
 // CompareUncleanLogs makes unclean elections choose by the reported logs, and not by the metadata alone.
@@ -161,12 +164,13 @@ type draft struct {
 	client        wire.RequestContext
 	fence         linkwire.Fence
 	partial       partialCopies
+	unmarked      map[metadata.TopicID]bool
 	unclean       *candidate.Unclean // may be nil
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
 	return &draft{
-		cfg: &c.cfg, image: image, partial: c.partial, unclean: c.unclean,
+		cfg: &c.cfg, image: image, partial: c.partial, unmarked: c.unmarked, unclean: c.unclean,
 		admitMutation: c.AdmitMutation, fromClient: c.FromClient, client: c.Context, fence: c.fence,
 	}
 }

@@ -96,6 +96,9 @@ func (d *draft) placeAdditional(t *metadata.Topic, entry *kmsg.CreatePartitionsR
 		for old := range d.image.Partitions(t.ID) {
 			p.addExisting(targetReplicas(old))
 		}
+		if t.FollowsSize { // the new partitions grow once more brokers can take replicas
+			replicationFactor = p.atMost(replicationFactor)
+		}
 		return p.place(added, replicationFactor)
 	}
 	placed := make([][]metadata.NodeID, added)

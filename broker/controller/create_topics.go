@@ -20,7 +20,8 @@ import (
 //   - A repeated topic has one entry in the response, with INVALID_REQUEST.
 //   - A partition count or replication factor of -1 selects the broker's default
 //     (KIP-464), in every version. Internal topics have their own defaults, also for
-//     configs, and other values need CREATE on the cluster.
+//     configs, and other values need CREATE on the cluster. Unless the default factor is
+//     set, the topic follows the cluster's size (follow_size.go).
 //   - With manual assignments both numbers must be -1. The assignments must cover
 //     partitions 0 to n-1 with the same number of replicas, all on registered brokers.
 //     Each partition needs one broker that is neither fenced nor shutting down.
@@ -40,16 +41,21 @@ func (c *Controller) CreateTopics(image metadata.Image, req *kmsg.CreateTopicsRe
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
 	d := c.newDraft(image)
+	var unmarked []metadata.TopicID
 	for entry, err := range distinctTopics(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		var topic createdTopic
 		if err == nil {
 			topic, err = d.createTopic(topicSpecOf(entry), rng)
+		}
+		if topic.isUnmarked {
+			unmarked = append(unmarked, topic.id)
 		}
 		resp.Topics = append(resp.Topics, d.createTopicsResult(entry.Topic, topic, err))
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
+	c.deferMarks(image, unmarked)
 	return Result{Records: d.records, Response: resp}
 }
 
@@ -124,6 +130,7 @@ type topicSpec struct {
 	configs           []metadata.Config
 	nullConfigName    string // the name of a config with a null value, if any
 	tags              kmsg.Tags
+	isFactorChosen    bool // the broker settings name the factor of this internal topic
 }
 
 type partitionAssignment struct {
@@ -137,6 +144,7 @@ type createdTopic struct {
 	partitions        int32
 	replicationFactor int16
 	configs           []metadata.Config
+	isUnmarked        bool // it follows the cluster's size, which the feature level cannot store
 }
 
 func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
@@ -187,7 +195,8 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 		return createdTopic{}, err
 	}
 	records := make([]metadata.Record, 0, 1+len(partitions))
-	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs})
+	followsSize, canMark := d.followsSize(spec), d.image.FeatureLevel() >= metadata.LevelSafeDefaults
+	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs, FollowsSize: followsSize && canMark})
 	for i, replicas := range partitions {
 		records = append(records, d.newPartition(t, int32(i), replicas))
 	}
@@ -200,7 +209,10 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	if err := d.addWithQuota(len(partitions), records...); err != nil {
 		return createdTopic{}, err
 	}
-	return createdTopic{id: t.ID, partitions: int32(len(partitions)), replicationFactor: int16(len(partitions[0])), configs: configs}, nil
+	return createdTopic{
+		id: t.ID, partitions: int32(len(partitions)), replicationFactor: int16(len(partitions[0])), configs: configs,
+		isUnmarked: followsSize && !canMark,
+	}, nil
 }
 
 func (d *draft) checkNameAvailable(name string) error {
@@ -251,7 +263,7 @@ func (d *draft) createTopicsResult(name string, topic createdTopic, err error) k
 	}
 	t.TopicID = topic.id
 	t.NumPartitions, t.ReplicationFactor = topic.partitions, topic.replicationFactor
-	for _, value := range metadata.DescribeTopicConfigs(topic.configs, d.brokerConfig()) {
+	for _, value := range metadata.DescribeTopicConfigs(topic.configs, d.brokerConfig().ForTopic(d.image, topic.id)) {
 		config := kmsg.NewCreateTopicsResponseTopicConfig()
 		config.Name = value.Def.Name
 		config.Source = int8(value.Source)

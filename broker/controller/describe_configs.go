@@ -23,6 +23,8 @@ import (
 //   - The order of precedence is: topic override, dynamic broker config, dynamic
 //     cluster-wide default, static broker config, built-in default. The synonyms list
 //     each of these that exists.
+//   - The built-in replication factor and minimum ISR are those that apply at the
+//     cluster's present size.
 //   - A list of names is a filter, in which unknown names are ignored. A null or empty
 //     list selects all configs.
 //   - Sensitive configs have a null value.
@@ -70,7 +72,7 @@ func (v *View) effectiveConfigs(kind kmsg.ConfigResourceType, name string) ([]me
 		if err != nil {
 			return nil, err
 		}
-		return metadata.DescribeTopicConfigs(t.Configs, v.Config.WithDynamic(v.Image, v.Self)), nil
+		return metadata.DescribeTopicConfigs(t.Configs, v.Config.WithDynamic(v.Image, v.Self).ForTopic(v.Image, t.ID)), nil
 	case kmsg.ConfigResourceTypeBroker:
 		if name == "" {
 			return v.Config.WithDynamic(v.Image, metadata.EveryBroker).DescribeClusterDefaults(), nil
@@ -78,7 +80,7 @@ func (v *View) effectiveConfigs(kind kmsg.ConfigResourceType, name string) ([]me
 		if err := v.checkSelf(name); err != nil {
 			return nil, err
 		}
-		return v.Config.WithDynamic(v.Image, v.Self).Describe(), nil
+		return v.Config.WithDynamic(v.Image, v.Self).ForNewTopics(v.Image).Describe(), nil
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return v.describeLoggers(name)
 	case kmsg.ConfigResourceTypeGroupConfig:

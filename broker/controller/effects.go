@@ -29,7 +29,7 @@ func impactOf(image metadata.Image, p *metadata.Partition) impact.Partition {
 	t, _ := image.TopicByID(p.Topic)
 	replicas := originalReplicas(p)
 	return impact.Partition{
-		Topic: t.Name, Index: p.Index, Replicas: len(replicas), InSync: len(p.ISR), MinISR: image.MinISR(t), Racks: countRacks(image, replicas),
+		Topic: t.Name, Index: p.Index, Replicas: len(replicas), InSync: len(p.ISR), MinISR: image.MinISR(p), Racks: countRacks(image, replicas),
 	}
 }
 
@@ -54,7 +54,7 @@ func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
 	if err := d.checkFactorPolicy(t, from, to); err != nil {
 		return err
 	}
-	minFactor, reason := d.image.MinISR(t), "its min.insync.replicas"
+	minFactor, reason := d.image.MinISRFor(t.Configs, to), "its min.insync.replicas"
 	advice := fmt.Sprintf("; first run pawl topic config %s --set min.insync.replicas=%d", t.Name, to)
 	if metadata.IsInternal(t.Name) {
 		minFactor, reason, advice = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to", ""
@@ -150,7 +150,7 @@ func relevantDefaults(b metadata.BrokerConfig) string {
 
 // settingsEffects returns the effects, on any broker, of the changes to the settings of topics between two images.
 func (c *Controller) settingsEffects(before, after metadata.Image, topics iter.Seq[*metadata.Topic], now bool) (effects []impact.Effect) {
-	distinct, unchanged := map[[2]string]bool{}, true
+	distinct, unchanged := map[[2]string]bool{}, before.ChosenMinISR(nil) == after.ChosenMinISR(nil)
 	var brokers []brokerDefaults
 	for b := range after.Brokers() {
 		static := c.cfg.Broker.WithReportOf(after, b.Node) // this node's own may not count
@@ -173,16 +173,17 @@ func (c *Controller) settingsEffects(before, after metadata.Image, topics iter.S
 			trash = impact.NoTrash
 		}
 		for _, b := range brokers {
-			from := func(name string) string { return b.before.TopicValue(old.Configs, name) }
-			to := func(name string) string { return b.after.TopicValue(t.Configs, name) }
+			oldDefaults, newDefaults := b.before.ForTopic(before, t.ID), b.after.ForTopic(after, t.ID)
+			from := func(name string) string { return oldDefaults.TopicValue(old.Configs, name) }
+			to := func(name string) string { return newDefaults.TopicValue(t.Configs, name) }
 			for _, e := range impact.Configure(t.Name, from, to, trash) {
 				if !slices.Contains(effects[first:], e) {
 					effects = append(effects, e)
 				}
 			}
 		}
-		if minISR := after.MinISR(t); minISR > before.MinISR(old) {
-			for p := range before.Partitions(t.ID) {
+		for p := range before.Partitions(t.ID) {
+			if minISR := after.MinISR(p); minISR > before.MinISR(p) {
 				effects = append(effects, impact.RaiseMinISR(impactOf(before, p), minISR)...)
 			}
 		}

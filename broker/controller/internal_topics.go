@@ -26,6 +26,7 @@ func internalTopicSpec(name string, cfg metadata.BrokerConfig, nodeCount int) to
 	setSize := func(partitionsKey, replicasKey string) {
 		spec.partitions = int32(cfg.Int(partitionsKey))
 		spec.replicationFactor = int16(min(cfg.Int(replicasKey), int64(max(nodeCount, 1))))
+		_, spec.isFactorChosen = cfg.StaticValue(replicasKey)
 	}
 	setConfig("cleanup.policy", "compact")
 	setConfig("compression.type", "producer")

@@ -166,6 +166,9 @@ func (v *View) metadataTopic(t *metadata.Topic, operations int32, req *kmsg.Meta
 	if t.Mirror.ReadOnly() && linkwire.HasOwned(&req.UnknownTags) {
 		linkwire.SetOwned(&topic.UnknownTags)
 	}
+	if t.FollowsSize && backupwire.TargetReplicas.In(&req.UnknownTags) {
+		backupwire.FollowsSize.Set(&topic.UnknownTags)
+	}
 	topic.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
 	var ids []int32 // the lists of the partitions share its arrays
 	list := func(nodes []metadata.NodeID) []int32 {

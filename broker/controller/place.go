@@ -23,8 +23,9 @@ func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID,
 	if partitions == -1 {
 		partitions = d.brokerConfig().NumPartitions()
 	}
+	placer := newPlacer(d.image, rng)
 	if replicationFactor == -1 {
-		replicationFactor = d.brokerConfig().DefaultReplicationFactor()
+		replicationFactor = int16(cmp.Or(d.image.ChosenFactor(d.cfg.Broker), placer.atMost(metadata.FullReplicas)))
 	}
 	switch {
 	case replicationFactor <= 0:
@@ -35,7 +36,7 @@ func (d *draft) placeTopic(spec topicSpec, rng *rand.Rand) ([][]metadata.NodeID,
 		return nil, fmt.Errorf("%w: %d partitions; a request must create fewer than %d",
 			metadata.ErrPolicyViolation, partitions, d.cfg.MaxRecords)
 	}
-	return newPlacer(d.image, rng).place(int(partitions), int(replicationFactor))
+	return placer.place(int(partitions), int(replicationFactor))
 }
 
 // A placer spreads the partitions of one topic over the brokers. It guarantees that:
@@ -156,6 +157,11 @@ func (p *placer) addExisting(replicas []metadata.NodeID) {
 
 func (p *placer) indexOf(n metadata.NodeID) int {
 	return slices.IndexFunc(p.brokers, func(b brokerLoad) bool { return b.node == n })
+}
+
+// atMost limits a replication factor to the brokers, including fenced ones.
+func (p *placer) atMost(replicationFactor int) int {
+	return max(1, min(replicationFactor, len(p.brokers)))
 }
 
 // place returns the replicas of the given number of new partitions.
@@ -391,7 +397,7 @@ func (d *draft) newPartition(t *metadata.Topic, index int32, replicas []metadata
 	if i := slices.IndexFunc(isr, func(n metadata.NodeID) bool { return !diskFull(d.image, n) }); i > 0 {
 		p.Leader = isr[i]
 	}
-	if len(isr) < min(d.image.MinISR(t), len(replicas)) {
+	if len(isr) < min(d.image.MinISRFor(t.Configs, len(replicas)), len(replicas)) {
 		p.ELR = without(replicas, isr)
 	}
 	return p

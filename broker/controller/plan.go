@@ -149,6 +149,9 @@ func (pl *planBuilder) planDrain(req *wire.BalanceRequest) error {
 	pl.drainUnregistered(func(p *balance.Partition) bool {
 		return slices.ContainsFunc(p.Replicas, func(n metadata.NodeID) bool { return slices.Contains(req.Nodes, n) })
 	})
+	if err := pl.shrinkForDrain(); err != nil {
+		return err
+	}
 	const restoreLeaders = false
 	return pl.planMoves(balance.Options{AllowFewerRacks: req.FewerRacks}, restoreLeaders)
 }
@@ -167,6 +170,7 @@ func (pl *planBuilder) planReplicationFactor(topic string, factor int) error {
 			p.ReplicationFactor = factor
 		}
 	}
+	pl.records = append(pl.records, pl.fixFactor(t.ID)...)
 	const restoreLeaders = false
 	return pl.planMoves(balance.Options{}, restoreLeaders)
 }
@@ -191,6 +195,8 @@ func (c *Controller) TryBalance(
 		err = newPlanBuilder(s, usage, task).planDrain(balanceReq)
 	case wire.BalanceReplicas:
 		err = newPlanBuilder(s, usage, task).planReplicationFactor(balanceReq.Topic, int(balanceReq.Factor))
+	case wire.BalanceAuto:
+		err = newPlanBuilder(s, usage, task).planFollowSize(balanceReq.Topic)
 	case wire.BalanceCancel:
 		cancelPlan(s)
 	case wire.BalanceStatus: // only describes the current plan

@@ -9,21 +9,37 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-// internalReplicationFactor is the replication factor that an internal topic should have on the
-// brokers that can take replicas now.
-func internalReplicationFactor(image metadata.Image, cfg metadata.BrokerConfig, topic string) int {
-	usableNodes := 0
+// usableBrokers counts the brokers that can take replicas now.
+func usableBrokers(image metadata.Image) (n int) {
 	for b := range image.Brokers() {
-		if b.Active() && image.AcceptsReplicas(b.Node) {
-			usableNodes++
-		}
+		n += boolToInt(b.Active() && image.AcceptsReplicas(b.Node))
 	}
-	return int(internalTopicSpec(topic, cfg, usableNodes).replicationFactor)
+	return n
 }
 
-// InternalTopicsCanGrow reports whether AutoBalance would try to add replicas to an
-// internal topic.
-func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
+// internalReplicationFactor is the replication factor that an internal topic should have on the usable brokers.
+func internalReplicationFactor(image metadata.Image, cfg metadata.BrokerConfig, topic string) int {
+	return int(internalTopicSpec(topic, cfg, usableBrokers(image)).replicationFactor)
+}
+
+// grownFactor is the same for a topic that follows the cluster's size.
+func grownFactor(image metadata.Image) int { return min(image.GrowthLimit(), usableBrokers(image)) }
+
+// grows reports whether a partition's topic gains replicas as brokers join.
+func grows(image metadata.Image, p *metadata.Partition) bool {
+	t, ok := image.LiveTopicByID(p.Topic)
+	return ok && t.FollowsSize
+}
+
+// TopicsCanGrow reports whether AutoBalance would try to add replicas to a topic.
+func (c *Controller) TopicsCanGrow(image metadata.Image) bool {
+	if factor := grownFactor(image); factor > 1 {
+		for p := range image.AllPartitions() {
+			if len(p.Replicas)-len(p.Removing) < factor && grows(image, p) && len(plannedReplicas(image, p)) < factor {
+				return true
+			}
+		}
+	}
 	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
 		t, ok := image.Topic(name)
 		if !ok {
@@ -40,7 +56,9 @@ func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
 }
 
 // AutoBalance plans the replica moves that need no request. Internal topics always grow to their configured
-// replication factor. If continuous is set, it also replaces the replicas on unregistered nodes and on the
+// replication factor, and so do the topics that follow the cluster's size.
+//
+// If continuous is set, it also replaces the replicas on unregistered nodes and on the
 // nodes in dead, which the caller considers permanently down, and evens out the load. Partitions for which
 // this is impossible stay as they are.
 func (c *Controller) AutoBalance(image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
@@ -56,9 +74,12 @@ func (c *Controller) TryAutoBalance(
 ) (res Result, done bool) {
 	// pl is the planner's input. The two loops below edit it to state what the plan must achieve.
 	pl := newPlanBuilder(c.newSequence(image), usage, task)
+	factor := grownFactor(image)
 	for i := range pl.partitions {
 		if p := &pl.partitions[i]; metadata.IsInternal(p.Topic) {
 			p.ReplicationFactor = max(p.ReplicationFactor, internalReplicationFactor(image, c.cfg.Broker, p.Topic))
+		} else if p.ReplicationFactor < factor && grows(image, pl.current[i]) {
+			p.ReplicationFactor = factor
 		}
 	}
 	// Even out the load only if no moves are under way and no node is temporarily down. Dead and

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // A reassignment moves a partition to other replicas without ever reducing the number of
@@ -78,9 +77,7 @@ func belowMinISRWithout(image metadata.Image, p *metadata.Partition, removed, ta
 	if p.Quorum.Active() && len(intersect(removed, slices.Concat(p.ISR, p.ELR))) > 0 {
 		return true
 	}
-	t, ok := image.TopicByID(p.Topic)
-	assert.That(ok, "controller: partition without a topic")
-	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(image.MinISR(t), len(target))
+	return len(without(slices.Concat(p.ISR, p.ELR), removed)) < min(image.MinISR(p), len(target))
 }
 
 // afterHandover returns p with its reassignment completed or, failing that, without its abandoned replicas. It returns

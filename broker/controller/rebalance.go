@@ -2,13 +2,11 @@ package controller
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// This file has four independent decisions that the active controller makes on a timer, without a request.
+// This file has three independent decisions that the active controller makes on a timer, without a request.
 // Controller.RunTimers calls them.
 //
 // Each collects its records in a sequence. sequence.addChange takes a partition's current and requested states, and
@@ -51,58 +49,6 @@ func (c *Controller) ElectLeaderless(image metadata.Image) Result {
 		s.addChange(p, *p, electionOnline)
 	}
 	return s.result(nil)
-}
-
-// PublishMinISR copies min.insync.replicas from the static configurations to the metadata, because all nodes must use
-// the same value. That is the controller's or, from LevelClusterDefaults on, the highest of any node.
-//
-// A lower value lets some partitions commit records again, which the members of their ELRs will lack. Those
-// ELRs are therefore cleared before the value is stored.
-func (c *Controller) PublishMinISR(image metadata.Image) Result {
-	const name = "min.insync.replicas"
-	value, isSet := c.cfg.Broker.StaticValue(name)
-	old, wasSet := image.BrokerConfig(metadata.ControllerStaticConfig, name)
-	if shared := sharedMinISR(image, old); shared > c.cfg.Broker.Int(name) {
-		value, isSet = strconv.FormatInt(shared, 10), true
-	}
-	if isSet == wasSet && value == old {
-		return Result{}
-	}
-	// ControllerStaticConfig is the pseudo node id under which the controller's static settings are stored.
-	record := &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: value, Unset: !isSet}
-	s := c.newSequence(image)
-	// Apply the record to the scratch image only, to compare each topic's new minimum with that in image.
-	s.applyToImage(record)
-	for t := range s.image.AllTopics() {
-		if s.image.MinISR(t) < image.MinISR(t) {
-			s.records = append(s.records, s.clearELRs(image, s.image, t.ID)...)
-		}
-	}
-	s.records = append(s.records, record)
-	return s.result(nil)
-}
-
-// sharedMinISR returns the highest static min.insync.replicas of the nodes, or 0 below LevelClusterDefaults. It returns
-// the published value instead while the higher one would make a partition unwritable.
-func sharedMinISR(image metadata.Image, published string) int64 {
-	const name = "min.insync.replicas"
-	defaults := image.NodeDefaults()
-	i := slices.IndexFunc(defaults, func(d metadata.NodeDefault) bool { return d.Name == name && d.Shared })
-	if i < 0 {
-		return 0
-	}
-	current, _ := strconv.ParseInt(strings.TrimSpace(published), 10, 64)
-	wanted, _ := strconv.ParseInt(defaults[i].Safest, 10, 64)
-	if wanted <= max(current, 1) {
-		return wanted
-	}
-	raised := applied(image, &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: defaults[i].Safest})
-	for p := range image.UnderReplicated() {
-		if len(p.ISR) >= image.EffectiveMinISR(p) && len(p.ISR) < raised.EffectiveMinISR(p) {
-			return current
-		}
-	}
-	return wanted
 }
 
 // CompleteReassignments continues the reassignments that were waiting for a former leader's lease to expire. It

@@ -27,7 +27,7 @@ func (d *draft) checkNewTopicPolicy(t *metadata.Topic, partitions, factor int) e
 	return cmp.Or(
 		d.checkPartitionPolicy(t, partitions),
 		d.checkFactorPolicy(t, math.MaxInt, factor),
-		d.checkMinISRPolicy(t, math.MaxInt, d.image.MinISR(t)),
+		d.checkMinISRPolicy(t, math.MaxInt, d.image.MinISRFor(t.Configs, factor)),
 	)
 }
 
@@ -38,11 +38,13 @@ func (d *draft) checkPartitionPolicy(t *metadata.Topic, partitions int) error {
 	return nil
 }
 
-// checkFactorPolicy also applies the policy for min.insync.replicas, whose effect the replication factor caps.
+// checkFactorPolicy also applies the policy for min.insync.replicas, whose effect the replication factor caps, and
+// whose default follows it.
 func (d *draft) checkFactorPolicy(t *metadata.Topic, from, to int) error {
 	return cmp.Or(
 		d.checkMinimum(minFactorPolicy, t, "replication factor", from, to),
 		d.checkMinimum(minISRPolicy, t, "replication factor", from, to),
+		d.checkMinISRPolicy(t, d.image.MinISRFor(t.Configs, from), d.image.MinISRFor(t.Configs, to)),
 	)
 }
 
@@ -62,13 +64,14 @@ func (d *draft) checkMinimum(rule string, t *metadata.Topic, property string, fr
 
 // checkDefaultsPolicy checks what topics, also those in the trash, inherit in next. The policy is that of next too.
 func (d *draft) checkDefaultsPolicy(next metadata.Image) error {
-	if next.MinISR(&metadata.Topic{}) >= d.image.MinISR(&metadata.Topic{}) {
+	if next.ChosenMinISR(nil) == d.image.ChosenMinISR(nil) {
 		return nil
 	}
 	after := *d
 	after.setImage(next)
 	for t := range next.AllTopics() {
-		if err := after.checkMinISRPolicy(t, d.image.MinISR(t), next.MinISR(t)); err != nil {
+		replicas := next.FewestReplicas(t.ID)
+		if err := after.checkMinISRPolicy(t, d.image.MinISRFor(t.Configs, replicas), next.MinISRFor(t.Configs, replicas)); err != nil {
 			return err
 		}
 	}
@@ -78,7 +81,7 @@ func (d *draft) checkDefaultsPolicy(next metadata.Image) error {
 // policyConflict describes a default for new topics that breaks a policy, or returns "".
 func (c *Controller) policyConflict(image metadata.Image) string {
 	const format = "%s is %d, but %s is %d"
-	cfg := c.cfg.Broker.WithDynamic(image, metadata.EveryBroker)
+	cfg := c.cfg.Broker.WithDynamic(image, metadata.EveryBroker).ForNewTopics(image)
 	if value, limit := cfg.Int("num.partitions"), cfg.Int(maxPartitionsPolicy); value > limit {
 		return fmt.Sprintf(format, "num.partitions", value, maxPartitionsPolicy, limit)
 	}

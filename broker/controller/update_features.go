@@ -47,7 +47,7 @@ func (c *Controller) UpdateFeatures(image metadata.Image, req *kmsg.UpdateFeatur
 	if err == nil && level > image.FeatureLevel() {
 		err = cmp.Or(checkSupport(level, nodes), checkReservedTopic(image, level))
 		if err == nil && !req.ValidateOnly {
-			records = append(records, &metadata.SetFeatureLevel{Level: level})
+			records = c.RaiseLevel(image, level)
 			records = append(records, applied(image, records...).RetainDefaults(image)...)
 		}
 	}

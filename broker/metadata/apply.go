@@ -83,6 +83,8 @@ func (m *Image) apply(r Record) error {
 		return m.addTopic(r)
 	case *RemoveTopic:
 		return m.removeTopic(r)
+	case *SetFollowsSize:
+		return m.setFollowsSize(r)
 	case *SetTrash:
 		return m.setTrash(r)
 	case *Partition:
@@ -247,7 +249,7 @@ func (m *Image) addTopic(r *AddTopic) error {
 	if !slices.IsSortedFunc(r.Configs, compareConfig) || hasDuplicateNames(r.Configs) {
 		return fmt.Errorf("configs are not sorted")
 	}
-	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs}
+	t := &Topic{ID: r.ID, Name: r.Name, Configs: r.Configs, FollowsSize: r.FollowsSize}
 	m.replaceTopic(t)
 	m.byCollisionKey.ReplaceOrInsert(collisionEntry{collisionKey(t.Name), t.Name})
 	m.addToHash(r)
@@ -321,7 +323,7 @@ func (m *Image) setPartition(r *Partition) error {
 		return fmt.Errorf("the topic has %d partitions", t.Partitions)
 	default:
 		m.updateIndexes(nil, r)
-		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs, Trash: t.Trash, Mirror: t.Mirror})
+		m.replaceTopic(&Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions + 1, Configs: t.Configs, Trash: t.Trash, Mirror: t.Mirror, FollowsSize: t.FollowsSize})
 	}
 	m.partitions.ReplaceOrInsert(r.entry())
 	m.addToHash(r)
@@ -425,7 +427,7 @@ func (m *Image) setTopicConfig(r *ConfigureTopic) error {
 	default:
 		configs = slices.Insert(configs, i, Config{r.Name, r.Value})
 	}
-	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs, Trash: t.Trash, Mirror: t.Mirror}
+	changed := &Topic{ID: t.ID, Name: t.Name, Partitions: t.Partitions, Configs: configs, Trash: t.Trash, Mirror: t.Mirror, FollowsSize: t.FollowsSize}
 	m.replaceTopic(changed)
 	m.removeFromHash(t.addTopicRecord())
 	m.addToHash(changed.addTopicRecord())

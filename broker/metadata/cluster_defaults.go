@@ -105,7 +105,7 @@ func (m Image) resolveDefaults() []NodeDefault {
 func (d dataDefault) resolve(nodes []nodeSettings, retained []Config, level FeatureLevel) NodeDefault {
 	def, _ := findConfig(brokerConfigs, d.name)
 	valueOf := func(n nodeSettings) string {
-		if d.name == minISRConfig { // Image.MinISR applies the dynamic value, over the published static one
+		if d.name == MinISRConfig { // Image.MinISR applies the dynamic value, over the published static one
 			n.config.clusterWide = nil
 		}
 		return d.value(n.config)
@@ -162,8 +162,8 @@ func (b BrokerConfig) withClusterDefaults(image Image) BrokerConfig {
 				b = b.withStatic(Config{d.name, d.safer(own, n.Safest)})
 			}
 		default:
-			if d.name == minISRConfig { // it changes only together with the ELRs, when the controller publishes it
-				n.Safest = strconv.Itoa(image.MinISR(&Topic{}))
+			if d.name == MinISRConfig { // it changes only together with the ELRs, when the controller publishes it
+				n.Safest = strconv.Itoa(max(1, image.ChosenMinISR(nil)))
 			}
 			if d.value(b) != n.Safest {
 				b.cluster = append(b.cluster, Config{d.name, n.Safest})

@@ -94,10 +94,12 @@ func (d *decoder) record(k recordKind) Record {
 		return &BrokerChange{Node: NodeID(d.int32()), Epoch: BrokerEpoch(d.int64()), Fenced: d.bool(), InShutdown: d.bool()}
 	case kindUnregisterBroker:
 		return &UnregisterBroker{NodeID(d.int32())}
-	case kindAddTopic:
-		return &AddTopic{ID: d.id(), Name: d.string(), Configs: d.configs()}
+	case kindAddTopic, kindAddTopicFollowingSize:
+		return &AddTopic{ID: d.id(), Name: d.string(), Configs: d.configs(), FollowsSize: k == kindAddTopicFollowingSize}
 	case kindRemoveTopic:
 		return &RemoveTopic{d.id()}
+	case kindSetFollowsSize:
+		return &SetFollowsSize{d.id(), d.bool()}
 	case kindSetTrash:
 		return d.setTrash()
 	case kindLink:

@@ -20,6 +20,8 @@ type BrokerConfig struct {
 	// featureLevel is the cluster's. It is zero, and the dynamic settings are empty, until WithDynamic has
 	// applied a metadata image.
 	featureLevel FeatureLevel
+	// sizedFactor and sizedMinISR replace the defaults of their settings, unless they are zero. See ForNewTopics.
+	sizedFactor, sizedMinISR int
 }
 
 // NewBrokerConfig returns a configuration with the given static settings, or an
@@ -68,7 +70,7 @@ func (b BrokerConfig) Text(name string) string {
 			return strings.TrimSpace(value)
 		}
 	}
-	return d.Default
+	return b.defaultOf(d)
 }
 
 // Int returns the value of a short, int or long setting.
@@ -105,7 +107,7 @@ func (b BrokerConfig) NumPartitions() int32 { return int32(b.Int("num.partitions
 
 // DefaultReplicationFactor returns default.replication.factor.
 func (b BrokerConfig) DefaultReplicationFactor() int16 {
-	return int16(b.Int("default.replication.factor"))
+	return int16(b.Int(DefaultFactorConfig))
 }
 
 // AutoCreateTopics returns auto.create.topics.enable: whether a Metadata request may

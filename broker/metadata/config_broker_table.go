@@ -57,7 +57,7 @@ var effectiveBrokerConfigs = []*ConfigDef{
 	{Name: "cordoned.log.dirs", Type: ListConfig, Check: checkCordonedDirs,
 		Doc: "The directories that get no new replicas, or * for the whole broker. pawl cluster cordon, uncordon and drain set it dynamically."},
 	{Name: "default.replication.factor", Type: IntConfig, Default: "1", Check: between(1, 32767), agreement: agreement{sharedAtLevel, longerLimit, ""},
-		Doc: "Replication factor of topics created without one."},
+		Doc: "Replication factor of topics created without one. Unless it is set, such a topic has a replica on each broker, up to three, and grows as brokers join."},
 	{Name: "delete.topic.enable", Type: BooleanConfig, Default: "true", ReadOnly: true, agreement: agreement{notShared, preferring("false"), BrokerRole},
 		Doc: "Whether topics may be deleted."},
 	{Name: "fetch.max.bytes", Type: IntConfig, Default: "57671680", Check: atLeast(1024), ReadOnly: true,

@@ -114,7 +114,7 @@ func (d *ConfigDef) resolve(overrides []Config, source ConfigSource, b BrokerCon
 			}
 		}
 	}
-	return d.Default, FromDefault
+	return b.defaultOf(d), FromDefault
 }
 
 // synonyms returns the values of equivalent broker settings, by precedence.
@@ -128,7 +128,7 @@ func (b BrokerConfig) synonyms(names []Synonym) (values []SynonymValue) {
 	}
 	for _, s := range names {
 		if d, _ := findAlterable(s.Name); !d.Null {
-			values = append(values, SynonymValue{Name: s.Name, Value: d.Default, Source: FromDefault})
+			values = append(values, SynonymValue{Name: s.Name, Value: b.defaultOf(d), Source: FromDefault})
 		}
 	}
 	return values

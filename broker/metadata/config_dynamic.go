@@ -21,13 +21,11 @@ func (b BrokerConfig) WithDynamic(image Image, node NodeID) BrokerConfig {
 	if node >= 0 {
 		b.perBroker = image.BrokerConfigs(node)
 	}
-	if value, ok := image.BrokerConfig(ControllerStaticConfig, minISRConfig); ok {
-		b = b.withStatic(Config{minISRConfig, value})
+	if value, ok := image.BrokerConfig(ControllerStaticConfig, MinISRConfig); ok {
+		b = b.withStatic(Config{MinISRConfig, value})
 	}
 	return b.withClusterDefaults(image)
 }
-
-const minISRConfig = "min.insync.replicas"
 
 // configLayer is one source of broker settings.
 type configLayer struct {
@@ -58,7 +56,7 @@ func ValidateDynamic(node NodeID, c Config) error {
 		return fmt.Errorf("%w: %s cannot be updated dynamically%s", ErrInvalidRequest, c.Name, listenerSpelling(c.Name))
 	case node == EveryBroker && isListenerConfig(c.Name):
 		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
-	case node != EveryBroker && (c.Name == minISRConfig || c.Name == TrashRetentionConfig):
+	case node != EveryBroker && (c.Name == MinISRConfig || c.Name == TrashRetentionConfig):
 		return fmt.Errorf("%w: %s is cluster-wide and cannot be set per broker", ErrInvalidConfig, c.Name)
 	}
 	// Validate returns an ErrInvalidConfig. Keep its text, but replace that error with ErrInvalidRequest.

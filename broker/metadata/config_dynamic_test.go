@@ -79,7 +79,7 @@ func TestAllBrokersHaveOneMinISR(t *testing.T) {
 		&ConfigureBroker{Node: ControllerStaticConfig, Name: "min.insync.replicas", Value: "3"},
 		&ConfigureBroker{Node: EveryBroker, Name: "min.insync.replicas", Value: "2"},
 	)
-	if got := file.WithDynamic(m, 1).Int("min.insync.replicas"); got != 2 || m.MinISR(&Topic{}) != 2 {
+	if got := file.WithDynamic(m, 1).Int("min.insync.replicas"); got != 2 || m.ChosenMinISR(nil) != 2 {
 		t.Errorf("%d, want what was set for every broker", got)
 	}
 	if file.Int("min.insync.replicas") != 9 {

@@ -111,7 +111,7 @@ func TestTopicConfigsComeFromTheirTopicThenTheBroker(t *testing.T) {
 	}
 	topic := &Topic{Configs: []Config{{"message.timestamp.type", "LogAppendTime"}, {"segment.bytes", " 512 "}}}
 	want := TopicConfig{
-		SegmentBytes: 512, MaxMessageBytes: 9, MinInSyncReplicas: 1, TimestampType: LogAppendTime,
+		SegmentBytes: 512, MaxMessageBytes: 9, TimestampType: LogAppendTime,
 		TimestampBeforeMax: 1<<63 - 1, TimestampAfterMax: 3_600_000, Compact: true, Delete: true,
 		CompressionType: "producer", RetentionBytes: -1, RetentionMillis: 7_200_000, PageCache: true,
 		SegmentMillis: 604800000, FileDeleteDelayMillis: 60000, FlushMessages: 1<<63 - 1, FlushMillis: 1<<63 - 1,

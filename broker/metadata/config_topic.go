@@ -133,7 +133,7 @@ var topicConfigs = []*ConfigDef{
 	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: inheritsFrom("min.insync.replicas"),
 		agreement: agreement{sharedAtLevel, longerLimit, ""}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.OtherLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Lowered, Text: "can lose acknowledged records when fewer nodes fail"}}},
-		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor."},
+		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor. Unless it is set, it is 2 in a partition with three or more replicas, and otherwise 1."},
 	{Name: CommitConfig, Type: StringConfig, Default: "isr", Check: oneOf("isr", "quorum"), Inherits: inheritsFrom(CommitConfig), Level: LevelQuorumCommit,
 		agreement: agreement{sharedAtLevel, preferring("isr"), ControllerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Gains("quorum"), Text: "can lose acknowledged records when a majority of the replicas lose their disks, instead of all"}}},
@@ -254,7 +254,6 @@ const (
 type TopicConfig struct {
 	SegmentBytes         int64
 	MaxMessageBytes      int32
-	MinInSyncReplicas    int32
 	TimestampType        TimestampType
 	TimestampBeforeMax   int64  // milliseconds; message.timestamp.before.max.ms
 	TimestampAfterMax    int64  // milliseconds; message.timestamp.after.max.ms
@@ -315,7 +314,6 @@ func TypedTopicConfig(configs []Config, b BrokerConfig) TopicConfig {
 	c := TopicConfig{
 		SegmentBytes:         topicConfigInt(configs, b, "segment.bytes"),
 		MaxMessageBytes:      int32(topicConfigInt(configs, b, "max.message.bytes")),
-		MinInSyncReplicas:    int32(topicConfigInt(configs, b, "min.insync.replicas")),
 		TimestampBeforeMax:   topicConfigInt(configs, b, "message.timestamp.before.max.ms"),
 		TimestampAfterMax:    topicConfigInt(configs, b, "message.timestamp.after.max.ms"),
 		Compact:              slices.Contains(policy, "compact"),

@@ -13,7 +13,9 @@ func (m Image) Hash() uint64 { return m.hashSum }
 func (m *Image) addToHash(r Record)      { m.hashSum += hashRecord(r) }
 func (m *Image) removeFromHash(r Record) { m.hashSum -= hashRecord(r) }
 
-func (t *Topic) addTopicRecord() *AddTopic { return &AddTopic{t.ID, t.OriginalName(), t.Configs} }
+func (t *Topic) addTopicRecord() *AddTopic {
+	return &AddTopic{t.ID, t.OriginalName(), t.Configs, t.FollowsSize}
+}
 
 // hashRecord is FNV-1a over the encoding of a record, with its bits mixed so that
 // sums of similar records do not cancel out.

@@ -2,8 +2,6 @@ package metadata
 
 import (
 	"iter"
-	"strconv"
-	"strings"
 
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -20,6 +18,8 @@ type Topic struct {
 	Configs    []Config // the topic's overrides, sorted by name
 	Trash      Trash
 	Mirror     *Mirror // nil unless a cluster link has created the topic
+	// FollowsSize means that the user has chosen no replication factor, so the controller adapts it to the brokers.
+	FollowsSize bool
 }
 
 // Broker is one registered broker.
@@ -143,6 +143,9 @@ func (m Image) Partitions(id TopicID) iter.Seq[*Partition] {
 	}
 }
 
+// AllPartitions iterates over the partitions of all topics, sorted by topic id and index.
+func (m Image) AllPartitions() iter.Seq[*Partition] { return treeValues(m.partitions) }
+
 // PartitionCount returns the number of partitions of all topics.
 func (m Image) PartitionCount() int { return treeLen(m.partitions) }
 
@@ -180,37 +183,6 @@ func (m Image) Reassigning() iter.Seq[*Partition] { return treeValues(m.reassign
 
 // ReassigningCount returns the number of partitions with a reassignment in progress.
 func (m Image) ReassigningCount() int { return treeLen(m.reassigning) }
-
-// MinISR returns a topic's min.insync.replicas: the topic's override, or else the
-// cluster-wide dynamic default, or else the static setting that the controller has published. The value
-// cannot differ between brokers.
-func (m Image) MinISR(t *Topic) int {
-	const name = "min.insync.replicas"
-	value, ok := findValue(t.Configs, name)
-	if !ok {
-		value, ok = m.BrokerConfig(EveryBroker, name)
-	}
-	if !ok {
-		value, _ = m.BrokerConfig(ControllerStaticConfig, name)
-	}
-	// If no source has the setting, value is empty and does not parse. Kafka's default of 1 then applies.
-	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
-	if err != nil {
-		return 1
-	}
-	return max(1, int(n))
-}
-
-// EffectiveMinISR returns the ISR size that a partition needs to commit records. As in
-// Kafka it is MinISR capped at the replication factor, which excludes replicas that a
-// reassignment is adding. It is at least 1.
-func (m Image) EffectiveMinISR(p *Partition) int {
-	t, ok := m.TopicByID(p.Topic)
-	if !ok {
-		return 1
-	}
-	return max(1, min(m.MinISR(t), len(p.Replicas)-len(p.Adding)))
-}
 
 // BrokerConfig returns one dynamic setting of a broker, of EveryBroker or of ControllerStaticConfig.
 func (m Image) BrokerConfig(node NodeID, name string) (value string, ok bool) {

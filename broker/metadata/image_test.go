@@ -347,7 +347,8 @@ func TestHashDistinguishesContents(t *testing.T) {
 	see("a topic", topic)
 	see("another id", &AddTopic{ID: TopicID{2}, Name: "t"})
 	see("another name", &AddTopic{ID: TopicID{1}, Name: "u"})
-	see("a configuration", &AddTopic{TopicID{1}, "t", []Config{{"a", "b"}}})
+	see("a configuration", &AddTopic{TopicID{1}, "t", []Config{{"a", "b"}}, false})
+	see("a topic that follows the size", &AddTopic{TopicID{1}, "t", []Config{{"a", "b"}}, true})
 	see("a partition", topic, &Partition{Topic: TopicID{1}, Replicas: []NodeID{1}, Leader: NoNode})
 	see("a leader", topic, &Partition{Topic: TopicID{1}, Replicas: []NodeID{1}, ISR: []NodeID{1}, Leader: 1})
 	see("a deleted topic", topic, &RemoveTopic{TopicID{1}})
@@ -411,8 +412,8 @@ func TestInapplicableRecordsAreRejected(t *testing.T) {
 		&AddTopic{ID: id, Name: "new"},
 		&AddTopic{ID: TopicID{2}, Name: "new"}, // was used, and deleted
 		&AddTopic{ID: TopicID{}, Name: "new"},
-		&AddTopic{TopicID{3}, "new", []Config{{"b", ""}, {"a", ""}}},
-		&AddTopic{TopicID{3}, "new", []Config{{"a", ""}, {"a", ""}}},
+		&AddTopic{TopicID{3}, "new", []Config{{"b", ""}, {"a", ""}}, false},
+		&AddTopic{TopicID{3}, "new", []Config{{"a", ""}, {"a", ""}}, false},
 		&RemoveTopic{TopicID{3}},
 		&Partition{Topic: TopicID{3}, Replicas: []NodeID{1}, Leader: NoNode},
 		&Partition{Topic: id, Index: 2, Replicas: []NodeID{1}, Leader: NoNode},
@@ -481,7 +482,7 @@ func TestMinISRComesFromTheTopicThenTheClusterThenTheFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		topic, _ := m.TopicByID(id)
-		if got := m.MinISR(topic); got != s.want {
+		if got := m.MinISRFor(topic.Configs, 3); got != s.want {
 			t.Fatalf("after %v: %d, want %d", s.r, got, s.want)
 		}
 	}

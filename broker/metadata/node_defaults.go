@@ -130,7 +130,7 @@ func (b BrokerConfig) DataDefaults() string {
 	text := defaultsHeader
 	for _, d := range dataDefaults {
 		value := d.value(b)
-		if value == d.value(BrokerConfig{}) {
+		if value == d.value(BrokerConfig{}) && !b.overridesSize(d.name) {
 			continue
 		}
 		if d.name == superUsersConfig {
@@ -139,6 +139,13 @@ func (b BrokerConfig) DataDefaults() string {
 		text += ";" + d.name + "=" + value
 	}
 	return text
+}
+
+// overridesSize reports whether b has a static value of a setting whose default follows the cluster's size. Even a 1
+// differs from that default.
+func (b BrokerConfig) overridesSize(name string) bool {
+	_, isSet := b.StaticValue(name)
+	return isSet && FollowsSize(name)
 }
 
 // summarizePrincipals returns a short text that tells sets of principals apart without naming them.
@@ -170,7 +177,8 @@ func (b BrokerConfig) WithReportOf(image Image, node NodeID) BrokerConfig {
 	if text, ok := image.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(node)); ok {
 		static := decodeDataDefaults(text)
 		for _, d := range dataDefaults {
-			if d.name != superUsersConfig { // the report has only a summary
+			isSized := FollowsSize(d.name) && !static.overridesSize(d.name)
+			if !isSized && d.name != superUsersConfig { // the report has only a summary of that
 				b = b.withStatic(Config{d.name, d.value(static)})
 			}
 		}

@@ -76,9 +76,10 @@ type (
 
 	// AddTopic creates a topic without partitions.
 	AddTopic struct {
-		ID      TopicID
-		Name    string
-		Configs []Config // sorted by name, without duplicates
+		ID          TopicID
+		Name        string
+		Configs     []Config // sorted by name, without duplicates
+		FollowsSize bool     // needs LevelSafeDefaults
 	}
 
 	// RemoveTopic deletes a topic and its partitions. Its id is never reused.
@@ -212,6 +213,8 @@ const (
 	kindRetainDefault           recordKind = 60
 	kindIPQuota                 recordKind = 65 // a ClientQuota whose entity is an IP address
 	kindDelegationToken         recordKind = 70
+	kindSetFollowsSize          recordKind = 75
+	kindAddTopicFollowingSize   recordKind = 76 // an AddTopic with FollowsSize set; the fields are the same
 )
 
 // kind returns the oldest kind that can represent the record, so that older releases can read it unless it
@@ -243,13 +246,19 @@ func (r *Partition) kind() recordKind {
 func (*BrokerChange) kind() recordKind     { return kindBrokerChange }
 func (*ConfigureBroker) kind() recordKind  { return kindConfigureBroker }
 func (*UnregisterBroker) kind() recordKind { return kindUnregisterBroker }
-func (*AddTopic) kind() recordKind         { return kindAddTopic }
 func (*RemoveTopic) kind() recordKind      { return kindRemoveTopic }
 func (*ConfigureTopic) kind() recordKind   { return kindConfigureTopic }
 func (*ProducerIDs) kind() recordKind      { return kindProducerIDs }
 func (*DeletedTopic) kind() recordKind     { return kindDeletedTopic }
 func (*BrokerEpochs) kind() recordKind     { return kindBrokerEpochs }
 func (*SetFeatureLevel) kind() recordKind  { return kindFeatureLevel }
+
+func (r *AddTopic) kind() recordKind {
+	if r.FollowsSize {
+		return kindAddTopicFollowingSize
+	}
+	return kindAddTopic
+}
 
 func (r *RegisterBroker) String() string {
 	s := fmt.Sprintf("register broker=%d epoch=%d incarnation=%s host=%s port=%d rack=%q",
@@ -283,6 +292,9 @@ func (r *UnregisterBroker) String() string { return fmt.Sprintf("unregister brok
 func (r *AddTopic) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "add topic=%s name=%s", r.ID, r.Name)
+	if r.FollowsSize {
+		b.WriteString(" follows-size")
+	}
 	for _, c := range r.Configs {
 		fmt.Fprintf(&b, " %s=%s", c.Name, c.Value)
 	}

@@ -21,8 +21,8 @@ const (
 	minAdvanceInterval = 100 * time.Millisecond
 	// maxMoveInterval is the longest time between the starts of two moves.
 	maxMoveInterval = 500 * time.Millisecond
-	// internalTopicGrowInterval is the time between attempts to add missing replicas to the internal topics.
-	internalTopicGrowInterval = 5 * time.Second
+	// growInterval is the time between attempts to add missing replicas to topics.
+	growInterval = 5 * time.Second
 	// defaultPlanSliceSteps bounds the planning work in one event (a slice) to some tens of milliseconds.
 	defaultPlanSliceSteps = 500_000
 	// planSliceInterval is the time from the start of one slice of planning to the next.
@@ -53,6 +53,7 @@ type balancer struct {
 	pausedUntil      clock.Instant
 	autoPlanInterval time.Duration                     // 0 if there is nothing to plan automatically
 	lastAutoPlanAt   clock.Instant                     // when automatic planning last began
+	hasGrown         bool                              // automatic planning has been due to add replicas since this controller became active
 	fencedSince      map[metadata.NodeID]clock.Instant // when each fenced broker was first seen to be fenced
 }
 
@@ -76,7 +77,7 @@ func (b *balancer) reset(now clock.Instant) {
 	b.lastAdvanceHash = 0
 	b.autoPlanPending = false
 	b.autoPlanInterval = 0
-	b.lastAutoPlanAt = now
+	b.lastAutoPlanAt, b.hasGrown = now, false
 	b.fencedSince = nil
 	if b.round != nil {
 		b.round.includesAutoPlan = false
@@ -170,10 +171,13 @@ func (b *balancer) advancePlan(now clock.Instant, out *Out) {
 	if cfg := b.config(); cfg.Bool("pawl.rebalance.continuous") {
 		b.autoPlanInterval = time.Duration(cfg.Int("pawl.rebalance.interval.ms")) * time.Millisecond
 	}
-	// An internal topic has fewer replicas than it should. Automatic planning adds them, so it runs at least
-	// every internalTopicGrowInterval, even without continuous rebalancing.
-	if o.controller.InternalTopicsCanGrow(image) {
-		b.autoPlanInterval = min(cmp.Or(b.autoPlanInterval, internalTopicGrowInterval), internalTopicGrowInterval)
+	// A topic has fewer replicas than it should. Automatic planning adds them, so it runs at least
+	// every growInterval, even without continuous rebalancing.
+	if o.controller.TopicsCanGrow(image) {
+		b.autoPlanInterval = min(cmp.Or(b.autoPlanInterval, growInterval), growInterval)
+		if !b.hasGrown { // a topic that was created while a new cluster's brokers registered has only one copy
+			b.lastAutoPlanAt, b.hasGrown = now.Add(-b.autoPlanInterval), true
+		}
 	}
 	b.trackFenced(image, now)
 

@@ -117,7 +117,7 @@ func (o *Office) withBootstrapLevel(batches [][]metadata.Record, now clock.Insta
 	if level <= metadata.LevelBase {
 		return batches
 	}
-	return [][]metadata.Record{append(records, &metadata.SetFeatureLevel{Level: level})}
+	return [][]metadata.Record{append(records, o.controller.RaiseLevel(image, level)...)}
 }
 
 // isNewCluster reports whether no broker has ever restarted, according to image and to the records that are

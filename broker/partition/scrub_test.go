@@ -28,7 +28,7 @@ func newScrubTest(t *testing.T) scrubTest {
 	c := newCluster(t)
 	c.do("assign leader=1 isr=1")
 	s := scrubTest{c, c.nodes[1], c.nodes[1].table.catalog.Partition(clusterLog)}
-	s.p.Topic.Config.SegmentBytes, s.p.Topic.Config.MinInSyncReplicas = 30_000, 2
+	s.p.Topic.Config.SegmentBytes = 30_000
 	for range 20 {
 		var out Out
 		c.produce(s.member, 1, record.NewBuilder().Append(1, nil, make([]byte, 5000)).Build(record.Options{}), &out)

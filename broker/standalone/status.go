@@ -200,7 +200,7 @@ func restartEffects(self metadata.NodeID, status Status, image metadata.Image, v
 		if t.InTrash() { // no client can use it
 			continue
 		}
-		state := impact.Partition{Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(t)}
+		state := impact.Partition{Topic: t.Name, Index: p.Index, Replicas: len(p.Replicas) - len(p.Adding), InSync: len(p.ISR), MinISR: image.MinISR(p)}
 		if p.Leader == metadata.NoNode && p.Quorum.Active() && slices.Contains(p.ELR, self) && !slices.Contains(p.Restarted, self) ||
 			slices.Contains(p.ISR, self) && awaitsDeclaration(p) {
 			effects = append(effects, impact.StopUndeclared(state))

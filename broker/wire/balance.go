@@ -22,6 +22,7 @@ const (
 	BalanceEven     BalanceAction = "rebalance" // even out replicas, bytes and leaders
 	BalanceDrain    BalanceAction = "drain"     // cordon Nodes and move their replicas away
 	BalanceReplicas BalanceAction = "replicas"  // give Topic the replication factor Factor
+	BalanceAuto     BalanceAction = "auto"      // let Topic, or else all topics with too few replicas, follow the cluster's size
 	BalanceStatus   BalanceAction = "status"    // list the unfinished moves
 	BalanceCancel   BalanceAction = "cancel"    // abandon the unfinished moves
 )

@@ -89,6 +89,7 @@ type Topic struct {
 	Name        string `json:"name"`
 	ID          string `json:"id"` // hexadecimal
 	Replication int16  `json:"replication"`
+	FollowsSize bool   `json:"followsSize,omitempty"` // the user has chosen no replication factor
 	// Settings are the topic's overrides. Inherited has the cleanup policy and retention limits that it took from the
 	// broker's defaults, which may differ in the cluster that it is restored to.
 	Settings   Settings    `json:"settings,omitempty"`

@@ -26,7 +26,10 @@ func (c *creation) setTopics(topics []Topic) {
 func (c *creation) selectTopics(selected []*kclient.Topic) {
 	var topics []Topic
 	for _, info := range selected {
-		t := Topic{Name: info.Name, ID: hexID(info.ID), Replication: info.MaxReplication, Partitions: make([]Partition, len(info.Leaders))}
+		t := Topic{
+			Name: info.Name, ID: hexID(info.ID), Replication: info.MaxReplication, FollowsSize: info.FollowsSize,
+			Partitions: make([]Partition, len(info.Leaders)),
+		}
 		if i, ok := c.byID[t.ID]; ok {
 			copy(t.Partitions, c.topics[i].Partitions)
 		}

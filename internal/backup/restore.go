@@ -215,6 +215,9 @@ func (r *restoration) validateTopic(t *TopicPlan) (Settings, error) {
 // createTopic returns the topic's effective settings.
 func (r *restoration) createTopic(t *TopicPlan, settings Settings, validateOnly bool) (Settings, error) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: int32(t.Partitions), ReplicationFactor: t.Replication}
+	if t.followsSize {
+		backupwire.FollowsSize.Set(&topic.UnknownTags)
+	}
 	for _, name := range settings.names() {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(string(settings[name]))})
 	}

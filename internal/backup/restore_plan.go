@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -93,10 +94,11 @@ type TopicPlan struct {
 	Replication int16      `json:"replication"`
 	Bytes       int64      `json:"bytes"`
 
-	source    *Topic
-	settings  resourceSettings // with RestoreOptions.Settings applied
-	existing  resourceSettings // of the topic in the cluster, unless it is missing
-	restoreID string           // the final value of metadata.RestoreIDConfig
+	followsSize bool // Replication is only the factor to begin with
+	source      *Topic
+	settings    resourceSettings // with RestoreOptions.Settings applied
+	existing    resourceSettings // of the topic in the cluster, unless it is missing
+	restoreID   string           // the final value of metadata.RestoreIDConfig
 	// otherDefaults has the values that the topic will inherit in place of its original ones.
 	otherDefaults Settings
 	lowered       []string // a warning for each local retention that is lowered to the total one
@@ -192,9 +194,10 @@ func (r *restoration) checkCluster() error {
 	if r.access, err = r.planAccess(topo); err != nil {
 		return err
 	}
-	brokers := int16(min(len(topo.brokers), 1<<14)) // capped to fit the type
 	return r.forTopics(TopicMissing, func(t *TopicPlan) error {
-		t.Replication = cmp.Or(r.options.Replication, min(t.source.Replication, brokers))
+		if t.Replication = r.options.Replication; t.Replication == 0 {
+			t.Replication, t.followsSize = clustermeta.CopyFactor(t.source.Replication, t.source.FollowsSize, len(topo.brokers))
+		}
 		_, err := r.validateTopic(t)
 		return err
 	})

@@ -50,6 +50,16 @@ func TopicsRequest() *kmsg.MetadataRequest {
 	return req
 }
 
+// CopyFactor returns the replication factor for the copy of a topic in a cluster with this many brokers, and whether the
+// copy follows that cluster's size. It does if the original follows its own, or if the brokers are as yet too few for the
+// usual three replicas.
+func CopyFactor(original int16, followsSize bool, brokers int) (factor int16, copyFollowsSize bool) {
+	if followsSize || int(original) >= metadata.FullReplicas && brokers < metadata.FullReplicas {
+		return int16(max(1, min(metadata.FullReplicas, brokers))), true
+	}
+	return int16(max(1, min(int(original), brokers))), false
+}
+
 // UseRegistry calls f with a client of the cluster's schema registry that does not retry.
 func UseRegistry(a kclient.Admin, f func(context.Context, *registry.Client) error) error {
 	err := f(context.Background(), &registry.Client{

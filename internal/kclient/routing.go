@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // TopicPartition names a partition.
@@ -50,6 +52,7 @@ type Topic struct {
 	Internal       bool
 	Replication    int16   // the fewest replicas of a partition
 	MaxReplication int16   // the most
+	FollowsSize    bool    // its replicas follow the cluster's size; only clustermeta.TopicsRequest tells
 	Leaders        []int32 // by partition
 	Err            error
 }
@@ -57,6 +60,7 @@ type Topic struct {
 // NewTopic converts an entry of a Metadata response, whose partitions may be in any order.
 func NewTopic(entry kmsg.MetadataResponseTopic) *Topic {
 	t := &Topic{Name: orEmpty(entry.Topic), ID: entry.TopicID, Internal: entry.IsInternal, Err: kerr.ErrorForCode(entry.ErrorCode)}
+	t.FollowsSize = backupwire.FollowsSize.In(&entry.UnknownTags)
 	byIndex := func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) }
 	for i, p := range slices.SortedStableFunc(slices.Values(entry.Partitions), byIndex) {
 		t.Leaders = append(t.Leaders, p.Leader)

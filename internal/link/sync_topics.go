@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -51,7 +52,8 @@ func (s *syncer) syncTopics() error {
 	planned := make([]PlannedTopic, len(names))
 	err = kclient.ForEach(s.env, len(names), kclient.MaxInFlight, func(i int) error {
 		source, subject := s.source.topics[names[i]], "topic "+names[i]
-		planned[i] = PlannedTopic{Name: source.Name, Partitions: len(source.Leaders), Replication: s.replicationFor(source)}
+		factor, _ := s.replicationFor(source)
+		planned[i] = PlannedTopic{Name: source.Name, Partitions: len(source.Leaders), Replication: factor}
 		if t, exists := s.image.Topic(source.Name); exists {
 			first, _ := s.image.Partition(t.ID, 0)
 			planned[i].Replication = int16(len(first.Replicas) - len(first.Removing))
@@ -281,12 +283,19 @@ func namesOf(topics []*metadata.Topic) (names []string) {
 	return names
 }
 
-func (s *syncer) replicationFor(source *kclient.Topic) int16 {
-	return cmp.Or(s.spec.Replication, int16(max(min(int(source.Replication), s.image.PlacementNodes(0)), 1)))
+func (s *syncer) replicationFor(source *kclient.Topic) (factor int16, followsSize bool) {
+	if s.spec.Replication > 0 {
+		return s.spec.Replication, false
+	}
+	return clustermeta.CopyFactor(source.Replication, source.FollowsSize, s.image.PlacementNodes(0))
 }
 
 func (s *syncer) createMirror(source *kclient.Topic, settings map[string]string) error {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: source.Name, NumPartitions: int32(len(source.Leaders)), ReplicationFactor: s.replicationFor(source)}
+	factor, followsSize := s.replicationFor(source)
+	topic := kmsg.CreateTopicsRequestTopic{Topic: source.Name, NumPartitions: int32(len(source.Leaders)), ReplicationFactor: factor}
+	if followsSize {
+		backupwire.FollowsSize.Set(&topic.UnknownTags)
+	}
 	for _, name := range sortedKeys(settings) {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(settings[name])})
 	}

@@ -62,6 +62,14 @@ type TopicConfig struct {
 	Acks                int // -1 for all
 }
 
+// DefaultMinISR returns the min.insync.replicas that pawl gives a partition with this many replicas.
+func DefaultMinISR(replicas int) int {
+	if replicas >= 3 {
+		return 2
+	}
+	return 1
+}
+
 // TopicConfig resolves a topic's settings. The zero Topic has the scenario's defaults.
 func (s *Scenario) TopicConfig(t Topic) TopicConfig {
 	settings := slices.Concat(t.Settings, s.Settings)
@@ -75,9 +83,10 @@ func (s *Scenario) TopicConfig(t Topic) TopicConfig {
 	if t.Replicas != nil {
 		replication = len(t.Replicas[0])
 	}
+	replication = cmp.Or(replication, min(3, len(s.Brokers())))
 	return TopicConfig{
-		Replication:  cmp.Or(replication, min(3, len(s.Brokers()))),
-		MinISR:       cmp.Or(minISR, 1),
+		Replication:  replication,
+		MinISR:       cmp.Or(minISR, DefaultMinISR(replication)),
 		Unclean:      settings.find(UncleanElection).Value == "true",
 		Unsynced:     settings.find(Flush).Value == "os",
 		QuorumCommit: settings.find(Commit).Value == "quorum",

@@ -46,8 +46,6 @@ type Config struct {
 	Nodes, Clients int                   // numbers of broker hosts and client hosts
 	Host           func(simnet.Host) int // returns a host's index in Film.Hosts
 	MaxDelay       time.Duration         // maximum message delay without faults
-	// MinISR, if not nil, returns the min.insync.replicas of a topic.
-	MinISR func(metadata.Image, *metadata.Topic) int
 }
 
 // nodeState is what was last recorded for a node, so that only changes are appended.
@@ -269,33 +267,24 @@ func (c *Recorder) recordImage(image metadata.Image) {
 	}
 	for t := range image.Topics() {
 		c.topics[t.ID] = t.Name
-		minISR := c.minISR(image, t.ID)
 		oldTopic, _ := before.TopicByID(t.ID)
-		sameConfig := oldTopic == t && minISR == c.minISR(before, t.ID)
+		sameConfig := oldTopic == t
 		var configs []string
 		for _, config := range t.Configs {
 			configs = append(configs, config.Name+"="+config.Value)
 		}
 		for p := range image.Partitions(t.ID) {
-			if old, ok := before.Partition(t.ID, p.Index); ok && old == p && sameConfig {
+			if old, ok := before.Partition(t.ID, p.Index); ok && old == p && sameConfig && image.MinISR(p) == before.MinISR(p) {
 				continue // images share unchanged partitions
 			}
 			c.recordMetadata(Metadata{
 				Partition: c.Partition(fmt.Sprintf("%s-%d", t.Name, p.Index)), At: c.kernel.Now(),
 				Leader: int(max(p.Leader, 0)) - 1, Epoch: int64(p.LeaderEpoch), Replicas: hostIndexes(p.Replicas), ISR: hostIndexes(p.ISR),
-				MinISR: minISR, Configs: configs,
+				MinISR: image.MinISR(p), Configs: configs,
 				ELR: hostIndexes(p.ELR), Restarted: hostIndexes(p.Restarted), Adding: hostIndexes(p.Adding), Removing: hostIndexes(p.Removing),
 			})
 		}
 	}
-}
-
-// minISR returns a topic's min.insync.replicas, or 0 if that is unknown.
-func (c *Recorder) minISR(image metadata.Image, id metadata.TopicID) int {
-	if t, ok := image.TopicByID(id); ok && c.cfg.MinISR != nil {
-		return c.cfg.MinISR(image, t)
-	}
-	return 0
 }
 
 // recordBrokers records the changes of the brokers' registrations.

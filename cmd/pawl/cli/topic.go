@@ -95,7 +95,7 @@ func (a *App) topicCreate() *cobra.Command {
 	var ifNotExists bool
 	cmd := &cobra.Command{
 		Use: "create NAME...", Short: "Create topics", Args: a.topicNames,
-		Example: "  pawl topic create orders --partitions 3 --replication 3 --config min.insync.replicas=2",
+		Example: "  pawl topic create orders --partitions 3 --config retention.ms=86400000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			parsed, err := parseSettings("--config", configs)
 			if err != nil {
@@ -133,7 +133,7 @@ func (a *App) topicCreate() *cobra.Command {
 		},
 	}
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions (default the broker's num.partitions)")
-	cmd.Flags().Int16VarP(&replication, "replication", "r", -1, "replication factor (default the broker's default.replication.factor)")
+	cmd.Flags().Int16VarP(&replication, "replication", "r", -1, "replication factor (default one replica on each broker, up to three, or default.replication.factor)")
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic config as key=value")
 	addAlias(cmd.Flags(), "replication", "replicas", "")
 	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "succeed if the topic exists, whatever its partitions and settings")

@@ -24,7 +24,9 @@ func drainCommand(a *cli.App) *cobra.Command {
 		Use: "drain NODE...", Short: "Cordon nodes and move all their replicas to other nodes",
 		Long: `Move all replicas off the nodes so that they can be decommissioned. The nodes are cordoned: they get no new replicas until
 pawl cluster uncordon. Nothing changes unless every replica has a destination with free space that keeps its partition in as
-many racks. The command also waits for manual reassignments, and succeeds once the nodes have no replica. Before pawl cluster
+many racks. If too few brokers remain, the topics that follow the cluster's size lose replicas instead.
+
+The command also waits for manual reassignments, and succeeds once the nodes have no replica. Before pawl cluster
 upgrade, it drains one node at a time without these checks or the cordon.`,
 		Example: `  pawl cluster drain 3 --dry-run
   pawl cluster drain 4 5 6`,

@@ -157,7 +157,7 @@ func (l *layout) omit(topic, reason string) {
 }
 
 func (l *layout) fetchSettings(c *kclient.Client) error {
-	defaults := map[string]string{scenariofile.MinISR: "1", scenariofile.UncleanElection: "false", scenariofile.Flush: "fsync", scenariofile.Commit: "isr"}
+	defaults := map[string]string{scenariofile.UncleanElection: "false", scenariofile.Flush: "fsync", scenariofile.Commit: "isr"}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for name := range l.replicas {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
@@ -172,6 +172,9 @@ func (l *layout) fetchSettings(c *kclient.Client) error {
 			l.omit(r.ResourceName, err.Error())
 		} else if err != nil {
 			return fmt.Errorf("the settings of topic %s: %v", r.ResourceName, err)
+		}
+		if partitions := l.replicas[r.ResourceName]; len(partitions) > 0 {
+			defaults[scenariofile.MinISR] = fmt.Sprint(scenariofile.DefaultMinISR(len(partitions[0])))
 		}
 		for _, config := range r.Configs {
 			if internal && !(scenariofile.Setting{Name: config.Name}).OfInternalTopics() {

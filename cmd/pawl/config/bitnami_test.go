@@ -78,7 +78,7 @@ func TestBitnamiKeysAndDirectories(t *testing.T) {
 		KAFKA_DEFAULT_REPLICATION_FACTOR=3 KAFKA_KRAFT_CLUSTER_ID=abcdefghijklmnopqrstuv KAFKA_VOLUME_DIR=` + volume + `
 		KAFKA_INITIAL_CONTROLLERS=0@a:9093:bPeXFtPhSNyG8yKR0kRd5Q,1@b:9093:Wx0rTqn1Q_2pBnzq-0M2Zw,2@c:9093:oKm3c1V5RrmTZ7yVb1kM3g`)
 	got, err := load(t, "log.dirs="+imageDataDir, environ)
-	if err != nil || got.NodeID != 0 || got.NumPartitions != 3 || got.DefaultReplicationFactor != 3 || got.Rack != "mounted" || len(got.Warnings) > 0 ||
+	if err != nil || got.NodeID != 0 || got.NumPartitions != 3 || got.Broker.DefaultReplicationFactor() != 3 || got.Rack != "mounted" || len(got.Warnings) > 0 ||
 		got.ClusterID != "abcdefghijklmnopqrstuv" || got.DataDir != filepath.Join(volume, "data") || len(got.Controllers) != 3 || got.Controllers[1] != (Controller{1, "b", 9093}) {
 		t.Errorf("got %+v, %v", got, err)
 	}

@@ -80,12 +80,11 @@ type Serve struct {
 	SocketRequestMaxBytes int           // socket.request.max.bytes
 	MaxDecompressedBytes  int           // of a produced batch; derived from the size settings
 
-	MessageMaxBytes          int32 // message.max.bytes
-	NumPartitions            int32 // num.partitions
-	DefaultReplicationFactor int16 // default.replication.factor
-	AutoCreateTopics         bool  // auto.create.topics.enable
-	LogSegmentBytes          int64 // log.segment.bytes
-	FetchMaxBytes            int64 // fetch.max.bytes
+	MessageMaxBytes  int32 // message.max.bytes
+	NumPartitions    int32 // num.partitions
+	AutoCreateTopics bool  // auto.create.topics.enable
+	LogSegmentBytes  int64 // log.segment.bytes
+	FetchMaxBytes    int64 // fetch.max.bytes
 
 	// Broker has the explicitly set keys that the broker core defines. DescribeConfigs reports them too.
 	Broker metadata.BrokerConfig
@@ -358,6 +357,7 @@ func (l *loader) build(memoryLimitBytes int64) (s Serve, err error) {
 	// process.roles being set is the sign of a configuration that was written for Kafka.
 	s.HTTPFallback = !explicitHTTP && l.value(metadata.RoleConfig) != ""
 	l.readImageClusterID(&s)
+	l.checkReplication()
 
 	// All of these run, in order, and the first error is returned. rejectUnsafeSettings must follow each step that
 	// adds to l.unsafeSettings.
@@ -392,7 +392,6 @@ func (l *loader) readScalars(s *Serve, memoryLimitBytes int64) {
 	s.MaxDecompressedBytes = l.maxDecompressedBytes(memoryLimitBytes)
 	s.MessageMaxBytes = int32(l.intValue("message.max.bytes"))
 	s.NumPartitions = s.Broker.NumPartitions()
-	s.DefaultReplicationFactor = s.Broker.DefaultReplicationFactor()
 	s.AutoCreateTopics = s.Broker.AutoCreateTopics()
 	s.LogSegmentBytes = l.intValue("log.segment.bytes")
 	s.FetchMaxBytes = l.intValue("fetch.max.bytes")

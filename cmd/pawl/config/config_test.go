@@ -59,7 +59,7 @@ func TestDefaultsAreKafkas(t *testing.T) {
 	want := Serve{
 		DataDir: "./pawl-data", Listen: "127.0.0.1:9092", NodeID: 1, HTTP: "127.0.0.1:9644",
 		MemoryMax: 256 << 20, CheckpointBytes: 64 << 20, RecordMaxBytes: 1 << 30, MaxConnections: 10_000, ConnectionsMaxIdle: 10 * time.Minute,
-		SocketRequestMaxBytes: 100 << 20, MaxDecompressedBytes: 100 << 20, MessageMaxBytes: 1048588, NumPartitions: 1, DefaultReplicationFactor: 1,
+		SocketRequestMaxBytes: 100 << 20, MaxDecompressedBytes: 100 << 20, MessageMaxBytes: 1048588, NumPartitions: 1,
 		AutoCreateTopics: true, LogSegmentBytes: 1 << 30, FetchMaxBytes: 55 << 20,
 	}
 	if !reflect.DeepEqual(got, want) {

@@ -147,9 +147,10 @@ func (s *Serve) sanityWarnings() (lines []string) {
 	if n := len(s.Controllers); n > 0 && n%2 == 0 {
 		lines = append(lines, fmt.Sprintf("%d controllers tolerate no more failures than %d: use an odd number", n, n-1))
 	}
-	if minISR := s.Broker.Int("min.insync.replicas"); minISR > int64(s.DefaultReplicationFactor) && minISR > 1 {
-		lines = append(lines, fmt.Sprintf("min.insync.replicas (%d) exceeds default.replication.factor (%d): for such topics acks=all needs every replica in the ISR",
-			minISR, s.DefaultReplicationFactor))
+	_, isFactorSet := s.Broker.StaticValue(metadata.DefaultFactorConfig)
+	if minISR := s.Broker.Int(metadata.MinISRConfig); minISR > metadata.FullReplicas && !isFactorSet {
+		lines = append(lines, fmt.Sprintf("min.insync.replicas (%d) exceeds the %d replicas that a topic gets by default: set default.replication.factor",
+			minISR, metadata.FullReplicas))
 	}
 	return lines
 }

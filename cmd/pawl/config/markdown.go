@@ -25,7 +25,7 @@ func Markdown() string {
 	var broker, rejected, prefixes []string
 	for _, d := range allBrokerKeys() {
 		if !d.Inert && !d.Unsupported && !security.Owns(d.Name) { // the others have their own sections
-			broker = append(broker, markdownRow(d, flags[d.Name], typeName(d.Type), markdownCode(d.Default), dynamicCell(d)))
+			broker = append(broker, markdownRow(d, flags[d.Name], typeName(d.Type), defaultCell(d), dynamicCell(d)))
 		}
 	}
 	defs := slices.Concat(allBrokerKeys(), metadata.TopicConfigs(), metadata.GroupConfigs())
@@ -66,7 +66,7 @@ func overrideRows(defs []*metadata.ConfigDef) string {
 	var rows []string
 	for _, d := range defs {
 		if !d.Inert && !d.Unsupported {
-			rows = append(rows, markdownRow(d, typeName(d.Type), markdownCode(d.Default)))
+			rows = append(rows, markdownRow(d, typeName(d.Type), defaultCell(d)))
 		}
 	}
 	return strings.Join(rows, "\n")
@@ -119,4 +119,11 @@ func markdownCode(text string) string {
 		return ""
 	}
 	return "`" + text + "`"
+}
+
+func defaultCell(d *metadata.ConfigDef) string {
+	if metadata.FollowsSize(d.Name) {
+		return "[by size](../operations/cluster.md#replication)"
+	}
+	return markdownCode(d.Default)
 }

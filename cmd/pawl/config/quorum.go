@@ -159,3 +159,14 @@ func sameHost(a, b string) bool {
 	localhost := []string{"localhost", "127.0.0.1", "::1"}
 	return strings.EqualFold(a, b) || slices.Contains(localhost, a) && slices.Contains(localhost, b)
 }
+
+// checkReplication notes a default replication factor that is too low for the minimum ISR. New topics would commit on fewer
+// replicas than the user has asked for.
+func (l *loader) checkReplication() {
+	factor, isSet := l.values[metadata.DefaultFactorConfig]
+	if minISR := l.intValue(metadata.MinISRConfig); isSet && minISR > l.intValue(metadata.DefaultFactorConfig) {
+		l.unsafeSettings = append(l.unsafeSettings, fmt.Sprintf(
+			"%s: default.replication.factor=%s contradicts min.insync.replicas=%d, since new topics would have too few replicas; change or remove one of them",
+			factor.source, factor.value, minISR))
+	}
+}

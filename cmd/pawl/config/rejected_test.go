@@ -35,6 +35,7 @@ const (
 
 func TestDangerousConfigurationsAreRejected(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
+		{"default.replication.factor=1 min.insync.replicas=2", "default.replication.factor=1 contradicts min.insync.replicas=2"},
 		{"zookeeper.connect=zk:2181", "a cluster of its own"},
 		{"zookeeper.connect=zk:2181 offsets.topic.replication.factor=1 broker.id=2", "a cluster of its own"},
 		{"KAFKA_CONTROLER_QUORUM_VOTERS=1@a:1", "did you mean KAFKA_CONTROLLER_QUORUM_VOTERS?"},

@@ -26,6 +26,9 @@ const (
 	ImportKeys Flag = 10093
 	// TargetReplicas, on a Metadata request, omits from each partition's replicas those that a reassignment is removing.
 	TargetReplicas Flag = 10098
+	// FollowsSize, on a topic in the response to such a request, says that its replication factor follows the size of the
+	// cluster. On a topic in a CreateTopics request, it asks for that.
+	FollowsSize Flag = 10099
 )
 
 // UnfinishedSuffix ends a topic's pawl.restore.id until the restore is complete. The controller then lets that setting

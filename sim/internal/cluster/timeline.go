@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -21,9 +20,6 @@ func (c *Cluster) Record(f *film.Film, clientHosts int) {
 	c.timeline = f
 	c.Recorder = film.New(f, c.Kernel, film.Config{
 		Nodes: len(c.Machines), Clients: clientHosts, Host: c.TimelineRow, MaxDelay: maxDelay,
-		MinISR: func(image metadata.Image, t *metadata.Topic) int {
-			return int(c.Check.Host.ResolveConfig(image, t).MinInSyncReplicas)
-		},
 	})
 	c.Net.Watch = c.Recorder
 	c.Net.OnBlock = func(from, to simnet.Host, blocked bool) {

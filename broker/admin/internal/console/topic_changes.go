@@ -97,7 +97,7 @@ func configureTopic(r *request, admin *kadm.Client, body configChange) (any, err
 	if err := alterError(admin.ValidateAlterTopicConfigs(r.ctx, alterations, t.Name)); err != nil {
 		return nil, err
 	}
-	defaults := r.brokerConfig()
+	defaults := r.brokerConfig().ForTopic(r.image, t.ID)
 	if overrides, err = metadata.ValidateTopicConfigs(overrides, defaults); err != nil {
 		return nil, badRequest("%v", err)
 	}

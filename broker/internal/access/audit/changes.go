@@ -219,6 +219,8 @@ func alterReassignments(req *kmsg.AlterPartitionAssignmentsRequest, resp *kmsg.A
 		case balance.DryRun || balance.Action == wire.BalanceStatus:
 		case balance.Action == wire.BalanceReplicas:
 			add(topicResource, balance.Topic, resp.ErrorCode, fmt.Sprint("replicas=", balance.Factor))
+		case balance.Action == wire.BalanceAuto && balance.Topic != "":
+			add(topicResource, balance.Topic, resp.ErrorCode, "replicas=auto")
 		default:
 			add(clusterResource, "", resp.ErrorCode, fmt.Sprintf("action=%s nodes=%v", balance.Action, balance.Nodes))
 		}

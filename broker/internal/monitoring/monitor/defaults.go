@@ -14,9 +14,12 @@ import (
 // value in force.
 func differingDefaults(image metadata.Image) (problems []health.Problem) {
 	for _, d := range image.NodeDefaults() {
-		isMinISR := d.Name == "min.insync.replicas"
+		isMinISR := d.Name == metadata.MinISRConfig
 		hasStaticValues := isMinISR || image.FeatureLevel() < metadata.LevelClusterDefaults
-		isPending := isMinISR && d.Shared && d.Safest != strconv.Itoa(image.MinISR(&metadata.Topic{}))
+		isPending := false
+		if isMinISR && d.Shared {
+			d.Safest, isPending = wantedMinISR(image, d.Safest)
+		}
 		clusterWide, isSet := image.BrokerConfig(metadata.EveryBroker, d.Name)
 		if isSet && hasStaticValues || len(d.Values) < 2 && !isPending {
 			continue
@@ -66,4 +69,15 @@ func differingDefaults(image metadata.Image) (problems []health.Problem) {
 		problems = append(problems, advised(p, next))
 	}
 	return problems
+}
+
+// wantedMinISR returns the min.insync.replicas that the nodes ask for, given the highest of their values, and whether the
+// controller still holds it back.
+func wantedMinISR(image metadata.Image, highest string) (wanted string, isPending bool) {
+	inForce := image.ChosenMinISR(nil)
+	if inForce == 1 && image.FeatureLevel() >= metadata.LevelSafeDefaults && !image.SetByAnyNode(metadata.MinISRConfig) {
+		return "2", true
+	}
+	n, _ := strconv.Atoi(highest) // it was validated
+	return highest, n > max(1, inForce)
 }

@@ -44,7 +44,6 @@ func diagnosePartitions(d *diagnosis) {
 		return cmp.Or(topicRank(a)-topicRank(b), strings.Compare(a.Name, b.Name))
 	})
 	for _, t := range topics {
-		minISR := d.Image.MinISR(t)
 		for _, p := range unhealthy[t.ID] {
 			if d.failingOver && awaitsComparison(d.Image, p) {
 				// Describe the state that the election is about to produce.
@@ -57,7 +56,7 @@ func diagnosePartitions(d *diagnosis) {
 				addPartitionProblem(d, health.NoLeader, t, p)
 				continue
 			}
-			if len(p.ISR) < minISR {
+			if len(p.ISR) < d.Image.MinISR(p) {
 				addPartitionProblem(d, health.UnderMinISR, t, p)
 			}
 			addPartitionProblem(d, health.UnderReplicated, t, p)

@@ -37,6 +37,7 @@ func (r *redundancy) update(image metadata.Image) {
 	if usable < 2 {
 		return
 	}
+	topicsCanGrow := image.FeatureLevel() >= metadata.LevelSafeDefaults && image.GrowthLimit() > 1
 	for t := range image.Topics() {
 		var oneReplica, oneRack, majority int
 		for p := range image.Partitions(t.ID) {
@@ -54,8 +55,11 @@ func (r *redundancy) update(image metadata.Image) {
 		case len(r.advice) >= maxAdvisedTopics && !metadata.IsInternal(t.Name):
 			r.omitted++
 		case oneReplica > 0:
-			r.add(health.SingleReplica, t, oneReplica, "would not survive the loss of one disk",
-				advice.New("run `pawl topic replicas %s %d`", t.Name, min(usable, 3)))
+			next := advice.New("run `pawl topic replicas %s %d`", t.Name, min(usable, metadata.FullReplicas))
+			if topicsCanGrow && !metadata.IsInternal(t.Name) {
+				next = advice.New("run `pawl topic replicas --auto`, which replicates every topic")
+			}
+			r.add(health.SingleReplica, t, oneReplica, "would not survive the loss of one disk", next)
 		case oneRack == 0:
 			r.add(health.RackMajority, t, majority, "have most of their replicas in one rack, and may stop if it fails",
 				advice.New("run `pawl cluster rebalance`"))

@@ -163,7 +163,7 @@ func (r *Repairer) mustGoOffline(p *local.Partition, now clock.Instant) bool {
 	}
 	// A corrupt follower does not block replication, so it goes offline only if it needs a recopy and the ISR
 	// can spare it. Waiting would not enlarge an ISR that has all replicas.
-	isrCanSpare := p.OutsideISRAndELR || len(state.ISR) > int(p.Topic.Config.MinInSyncReplicas) || len(state.ISR) == len(state.Replicas)
+	isrCanSpare := p.OutsideISRAndELR || len(state.ISR) > r.Image.MinISR(state) || len(state.ISR) == len(state.Replicas)
 	needsRecopy := corrupted.wantsRecopy || (corrupted.stalled && !r.canCopyRanges(p))
 	return isrCanSpare && needsRecopy
 }

@@ -54,7 +54,7 @@ compatibility levels and modes.`,
 	flags.StringVar(&r.options.ID, "id", "", "the backup to restore (default the newest)")
 	flags.StringSliceVar(&r.options.Topics, "topic", nil, "restore only this topic, and the groups' offsets in it; may be repeated")
 	flags.StringVar(&r.options.Prefix, "prefix", "", "put this before the names of the restored topics and groups")
-	flags.Int16Var(&r.options.Replication, "replication", 0, "replication factor (default the original one, at most the number of brokers)")
+	flags.Int16Var(&r.options.Replication, "replication", 0, "replication factor (default as the original's was chosen, at most the number of brokers)")
 	flags.StringArrayVar(&r.settings, "set", nil, "topic setting as key=value, which replaces that of every restored topic; may be repeated")
 	flags.BoolVar(&r.options.SkipOffsets, "skip-offsets", false, "leave out the groups' offsets and settings")
 	flags.BoolVar(&r.options.SkipSchemas, "skip-schemas", false, "leave the schema registry alone")

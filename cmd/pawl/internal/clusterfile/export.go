@@ -51,7 +51,10 @@ func (s settings) object() object {
 }
 
 func (t topic) object() any {
-	o := object{"partitions", t.partitions, "replication", t.replication}
+	o := object{"partitions", t.partitions}
+	if !t.followsSize {
+		o = append(o, "replication", t.replication)
+	}
 	if len(t.settings) > 0 {
 		o = append(o, "settings", t.settings.object())
 	}

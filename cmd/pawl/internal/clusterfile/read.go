@@ -234,13 +234,13 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 	var uneven []impact.Effect
 	for _, name := range keys(s.topicInfo) {
 		t := kclient.NewTopic(s.topicInfo[name])
-		if t.Replication < t.MaxReplication && s.isPawl() { // Kafka also counts the replicas that a reassignment adds
+		if t.Replication < t.MaxReplication && !t.FollowsSize && s.isPawl() { // Kafka also counts the replicas that a reassignment adds
 			uneven = append(uneven, impact.Note(name, "the partitions of %s have %d to %d replicas, "+
 				"which counts as replication %[3]d: to make them equal, run pawl topic replicas %[1]s %[3]d",
 				name, t.Replication, t.MaxReplication))
 			t.Replication = t.MaxReplication
 		}
-		s.topics[name] = topic{partitions: len(t.Leaders), replication: int(t.Replication), settings: own[name]}
+		s.topics[name] = topic{partitions: len(t.Leaders), replication: int(t.Replication), followsSize: t.FollowsSize, settings: own[name]}
 	}
 	s.warnings = append(s.warnings, impact.Summary(uneven)...)
 	return needs("DescribeConfigs on the topic", err)

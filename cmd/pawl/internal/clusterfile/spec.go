@@ -35,7 +35,8 @@ type setting struct {
 }
 
 type topic struct {
-	partitions, replication int // 0 if omitted
+	partitions, replication int  // 0 if omitted
+	followsSize             bool // the cluster has chosen the replication, and adapts it to its brokers
 	settings                settings
 	line                    int
 }

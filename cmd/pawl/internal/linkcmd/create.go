@@ -76,7 +76,7 @@ func (p *proposer) attach(a *cli.App, cmd *cobra.Command) *cobra.Command {
 	p.flags.StringArrayVar(&p.Spec.Skip, "skip", nil, "leave out any of groups,acls,quotas,schemas")
 	p.flags.BoolVar(&p.Spec.AllAccess, "all-access", false, "copy ACLs as they are, so that they also apply to topics and groups that are not mirrored")
 	p.flags.StringArrayVar(&p.settings, "set", nil, "topic setting as key=value, which replaces the source's in every mirror; may be repeated")
-	p.flags.Int16Var(&p.Spec.Replication, "replication", 0, "replication factor of new mirrors (default the source's, at most the number of brokers)")
+	p.flags.Int16Var(&p.Spec.Replication, "replication", 0, "replication factor of new mirrors (default as the source's was chosen, at most the number of brokers)")
 	p.flags.Int64Var(&p.Spec.BytesPerSecond, "rate", 0, "limit in bytes of records per second, for each broker (default none)")
 	units.AcceptSize(p.flags.Lookup("rate"))
 	p.flags.BoolVar(&p.dryRun, "dry-run", false, "show the plan and change nothing")

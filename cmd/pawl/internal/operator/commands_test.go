@@ -99,7 +99,7 @@ func (w *world) createTopic(name string, kinds []string) command {
 	settings := pick(w, kinds...)
 	settings += " segment.ms=2000" + w.option(4, fmt.Sprint("min.insync.replicas=", pick(w, 1, 3)))
 	exists := func(o *observation, _ string) error { return expect(o.topics[name] != nil, "the topic does not exist") }
-	c := pawl(exists, "topic create %s --partitions %d --replication %d --config %s", name, pick(w, 1, 1, 2), pick(w, 1, 2, 2, 3, 3),
+	c := pawl(exists, "topic create %s --partitions %d %s --config %s", name, pick(w, 1, 1, 2), pick(w, "--replication 1", "--replication 2", "", "", "--replication 3"),
 		strings.Join(strings.Fields(settings), " --config "))
 	age := pick(w, 0, 0, 30*24*time.Hour)
 	c.succeeded = func(string) { w.fill(name, age, 3, 0) }
@@ -173,6 +173,16 @@ var topicGenerators = []generator{
 	}},
 	{name: "topic replicas", weight: 3, draw: func(w *world) command {
 		t, count := w.topic(), pick(w, 1, 2, 3, 3)
+		if w.chance(4) {
+			return pawl(ofTopic(t, func(now *topic) error {
+				for i, p := range t.partitions {
+					if after := now.partitions[i].replicas; len(after) < min(2, len(p.isr)) {
+						return fmt.Errorf("%v has only the replicas %v", p, after)
+					}
+				}
+				return nil
+			}), "topic replicas --auto %s", pick(w, t.name, ""))
+		}
 		return pawl(ofTopic(t, func(t *topic) error {
 			i := slices.IndexFunc(t.partitions, func(p *partition) bool { return len(p.replicas) != count })
 			return expect(i < 0, "partition %d has another number", i)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ func onSecuredSite(t *testing.T, operate func(*world, *site)) {
 	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
 		first := w.site
 		defer func() { w.site, w.producers.site = first, first }()
-		first.settings = first.settings[:2]
+		first.settings = slices.Clone(chosenReplication)
 		s := w.securedSite(t, 3)
 		w.site, w.producers.site = s, s
 		operate(w, s)

@@ -15,7 +15,7 @@ import (
 
 // See "Fewer brokers than replicas" in scaling.md.
 func TestDrainFromThreeBrokersToTwo(t *testing.T) {
-	regression(t, func(w *world) {
+	regressionWith(t, []string{"offsets.topic.replication.factor=3"}, func(w *world) {
 		w.must("topic create orders --replication 3", "group seek billing --topic orders --to 1")
 		w.exits(1, "cluster drain 3", "replica")
 		w.must("cluster cordon 3")

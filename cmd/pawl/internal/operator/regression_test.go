@@ -22,11 +22,14 @@ import (
 
 // regression runs a shrunk sequence as code, so that it outlives changes to the generators. Its cluster has one data
 // directory for each node, and no static defaults.
-func regression(t *testing.T, operate func(*world)) {
+func regression(t *testing.T, operate func(*world)) { regressionWith(t, chosenReplication, operate) }
+
+// regressionWith is like regression, with these settings on every node.
+func regressionWith(t *testing.T, settings []string, operate func(*world)) {
 	longtest.Skip(t)
 	result := runWorld(t, sequence{}, nil, nil, func(w *world) {
 		w.site.dirCount, w.secured, w.defaults = 1, false, nil
-		w.site.settings = w.site.settings[:2]
+		w.site.settings = slices.Clone(settings)
 		for _, n := range w.site.nodes {
 			n.settings = nil
 		}

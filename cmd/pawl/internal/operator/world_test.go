@@ -31,9 +31,10 @@ const (
 const announced, done, green, adviceWorks, roundTrips = "announced", "done means done", "green means whole", "advice works", "round trip"
 
 var (
-	topicNames      = []string{"orders", "events", "__audit"}
-	users           = []string{"alice", "bob"}
-	securedSettings = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	topicNames        = []string{"orders", "events", "__audit"}
+	chosenReplication = []string{"default.replication.factor=3", "min.insync.replicas=2"}
+	users             = []string{"alice", "bob"}
+	securedSettings   = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:ANONYMOUS", "pawl.http.metrics.public=true", "sasl.enabled.mechanisms=SCRAM-SHA-256",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"}
 )
@@ -85,7 +86,9 @@ func newWorld(dir string, seed uint64, log io.Writer, statistics statistics) *wo
 	must(os.Mkdir(filepath.Join(dir, "backups"), 0o755))
 	w.focus = pick(w, topicNames...)
 	w.site.dirCount = pick(w, 1, 1, 2)
-	w.site.settings = []string{"default.replication.factor=3", "min.insync.replicas=2"}
+	if seed%4 == 1 { // the others leave replication to the size of the cluster
+		w.site.settings = slices.Clone(chosenReplication)
+	}
 	if seed%3 != 0 {
 		w.site.settings = append(w.site.settings, "pawl.commit=quorum")
 	}

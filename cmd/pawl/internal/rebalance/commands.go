@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -45,11 +46,33 @@ the moves of drain and topic replicas.`,
 
 // ReplicasCommand is `pawl topic replicas`.
 func ReplicasCommand(a *cli.App) *cobra.Command {
-	var dryRun, noWait bool
+	var auto, dryRun, noWait bool
 	cmd := &cobra.Command{
-		Use: "replicas NAME N", Short: "Change the replication factor of a topic", Args: cli.Positional("NAME", "N"),
-		Example: "  pawl topic replicas orders 3",
+		Use: "replicas {NAME N | --auto [NAME]}", Short: "Change the replication factor of a topic",
+		Long: `Give a topic N replicas, which it then keeps. With --auto, the topic follows the cluster's size instead: it has a replica on
+each broker, up to three, and grows as brokers join. Without a NAME, --auto applies to every topic with fewer than three replicas.`,
+		Example: `  pawl topic replicas orders 3
+  pawl topic replicas --auto --dry-run`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if !auto {
+				return cli.Positional("NAME", "N")(cmd, args)
+			}
+			if len(args) > 1 {
+				return cli.Usage("--auto excludes N, and takes at most one NAME")
+			}
+			if slices.Contains(args, "") {
+				return cli.Usage("NAME is empty")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if auto {
+				req := wire.BalanceRequest{Action: wire.BalanceAuto, DryRun: dryRun}
+				if len(args) > 0 {
+					req.Topic = args[0]
+				}
+				return Run(cmd.Context(), a, req, !noWait)
+			}
 			n, err := strconv.ParseInt(args[1], 10, 16)
 			if err != nil || n < 1 {
 				return cli.Usage("N %s: want a replication factor from 1 to %d", args[1], math.MaxInt16)
@@ -57,6 +80,7 @@ func ReplicasCommand(a *cli.App) *cobra.Command {
 			return Run(cmd.Context(), a, wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: args[0], Factor: int16(n), DryRun: dryRun}, !noWait)
 		},
 	}
+	cmd.Flags().BoolVar(&auto, "auto", false, "let the replication factor follow the cluster's size")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print the plan without starting it")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait for the moves to complete")
 	return cmd

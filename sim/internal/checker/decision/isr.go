@@ -51,8 +51,7 @@ func (c change) checkELR() {
 		c.fail("the ELR has exactly the complete replicas", "it was in neither the ISR nor the ELR", node)
 	}
 	// A lower minimum lets the ISR commit alone, and so clears the ELR.
-	oldTopic, _ := c.before.TopicByID(old.Topic)
-	if len(next.ISR) >= c.after.EffectiveMinISR(next) || c.isUnclean() || c.before.MinISR(oldTopic) != c.after.MinISR(c.topic) {
+	if len(next.ISR) >= c.after.EffectiveMinISR(next) || c.isUnclean() || c.before.MinISR(old) != c.after.MinISR(next) {
 		return
 	}
 	for _, node := range minus(complete, slices.Concat(next.ISR, next.ELR)) {

@@ -80,8 +80,12 @@ var Configurations = []Configuration{
 	},
 }
 
-// replicaSettings keep the leaders in place on a busy machine, and let followers start on a new topic soon.
-var replicaSettings = []string{"broker.session.timeout.ms=60000", "replica.fetch.wait.max.ms=100", "replica.fetch.backoff.ms=50"}
+// replicaSettings keep the leaders in place on a busy machine, and let followers start on a new topic soon. They also give
+// pawl Kafka's defaults for replication.
+var replicaSettings = []string{
+	"broker.session.timeout.ms=60000", "replica.fetch.wait.max.ms=100", "replica.fetch.backoff.ms=50",
+	"default.replication.factor=1", "min.insync.replicas=1",
+}
 
 // coordinatorSettings keep the internal topics small, and the first rebalance of a group quick.
 var coordinatorSettings = []string{

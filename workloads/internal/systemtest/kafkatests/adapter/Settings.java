@@ -43,10 +43,21 @@ final class Settings {
         settings.remove("controller.quorum.bootstrap.servers"); // all nodes know the initial voters
         // Like Kafka, wait for the whole session timeout, so that a busy machine causes no failovers.
         settings.put("pawl.session.min.timeout.ms", text(node.config.getInt("broker.session.timeout.ms")));
+        useKafkasReplication(settings);
 
         var properties = new Properties();
         properties.putAll(settings);
         return properties;
+    }
+
+    /** Pawl's defaults follow the size of the cluster, and it rejects a default factor below the minimum ISR. */
+    private static void useKafkasReplication(Map<String, String> settings) {
+        settings.putIfAbsent("min.insync.replicas", "1");
+        settings.putIfAbsent("default.replication.factor", "1");
+        int minIsr = Integer.parseInt(settings.get("min.insync.replicas").trim());
+        if (Integer.parseInt(settings.get("default.replication.factor").trim()) < minIsr) {
+            settings.remove("default.replication.factor");
+        }
     }
 
     private static String voters(Node node) {
