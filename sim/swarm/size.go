@@ -77,6 +77,7 @@ func (o Options) drawFocused(seed uint64, allowed []Fault) Config {
 	} else {
 		c.makeLong(rng, kernel.Stream(seed, "swarm idle").IntN(4) == 0)
 	}
+	c.favourShrinking()
 	c.DurationMillis = cmp.Or(o.Duration.Milliseconds(), c.DurationMillis)
 	c.makeFaultsDue()
 	for _, f := range faults.occasional {

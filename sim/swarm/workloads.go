@@ -248,7 +248,7 @@ var settingUsers = []struct{ prefixes, workloads string }{
 	{"mistake_kind", "mistakes"},
 	{"quotas allow_if_no_acl", "access"},
 	{"disk_move_", "disk-moves"},
-	{"plan_ms continuous_rebalance", "rebalance"},
+	{"plan_ms continuous_rebalance resize", "rebalance"},
 	{"growth operate_offsets", "operator"},
 	{"operate_ms", "operator voter-churn"},
 	{"fleeting forget_per_mille", "offsets"},

@@ -100,9 +100,11 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
 			Setting("offsets.retention.minutes", int64(c.OffsetsRetention()/time.Minute)),
 			Setting("offsets.topic.replication.factor", run.Replication),
-			Setting("min.insync.replicas", run.MinISR),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
+		if !run.Resizes() {
+			settings = append(settings, Setting("min.insync.replicas", run.MinISR))
+		}
 		settings = append(settings, c.internalTopicSettings()...)
 		settings = append(settings, timingSettings(run.Timing, run.AltersFiles())...)
 		for _, v := range c.Machines[:run.Voters] {

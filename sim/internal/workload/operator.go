@@ -43,11 +43,11 @@ func operator(s *Set) hooks {
 }
 
 // movableTopics lists the existing topics of all workloads, except those that may lose records, whose scenarios
-// depend on their replicas.
+// depend on their replicas, and the one whose replication factor a move would fix.
 func (s *Set) movableTopics() (topics []kafka.NewTopic) {
 	for t := range s.Check.Newest().Topics() {
 		// LossyTopics has the topics with unclean elections. LossyTopic may instead lose records by not syncing them.
-		if !s.LossyTopics[t.Name] && t.Name != LossyTopic {
+		if !s.LossyTopics[t.Name] && t.Name != LossyTopic && t.Name != sizedTopic {
 			topics = append(topics, kafka.NewTopic{Name: t.Name, Partitions: t.Partitions})
 		}
 	}

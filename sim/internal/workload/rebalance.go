@@ -36,11 +36,14 @@ func rebalance(s *Set) hooks {
 	if s.Config.Operators == 0 || s.Config.Scaling.PlanMillis == 0 || len(s.Machines) == 1 {
 		return hooks{}
 	}
-	drained := s.Machines[s.Kernel.Stream("drained node").IntN(len(s.Machines))]
-	r := &rebalancer{set: s, drainedNode: drained.NodeID()}
+	r := &rebalancer{set: s, drainedNode: s.drainedNode()}
 	pace := cluster.Setting("pawl.rebalance.percent.per.second", 50) // runs are short
 	s.Observers = append(s.Observers, slicedPlanner{})
 	return hooks{settings: []metadata.Config{pace}, start: r.start, repair: r.removeTemporaryConfigs, verify: r.verify}
+}
+
+func (s *Set) drainedNode() metadata.NodeID {
+	return s.Machines[s.Kernel.Stream("drained node").IntN(len(s.Machines))].NodeID()
 }
 
 // slicedPlanner makes every other node spread even a small plan over several events.
@@ -93,7 +96,7 @@ func (r *rebalancer) drawRequest(rng *rand.Rand) (description string, req kmsg.R
 	plan := wire.BalanceRequest{Action: wire.BalanceEven}
 	choice := rng.IntN(10)
 	switch {
-	case choice < 2:
+	case choice < 2, (choice == 2 || choice == 9) && r.set.Config.Shrinks(): // a higher factor would block the drains
 		plan = wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []metadata.NodeID{r.drainedNode}, FewerRacks: choice == 0}
 	case choice == 2:
 		plan = wire.BalanceRequest{Action: wire.BalanceReplicas, Topic: cluster.MainTopic, Factor: int16(r.set.Config.Replication + rng.Int64N(2))}
@@ -117,6 +120,8 @@ func (r *rebalancer) drawRequest(rng *rand.Rand) (description string, req kmsg.R
 			"pawl.rebalance.interval.ms=500",
 			fmt.Sprint("pawl.rebalance.dead.node.timeout.ms=", deadNodeMillis),
 			fmt.Sprint("pawl.rebalance.concurrent.copies=", copies)))
+	case choice == 8 && r.set.Config.Resizes():
+		return "follow the size", followSizeRequest()
 	}
 	return string(plan.Action), planRequest(plan)
 }

@@ -155,7 +155,7 @@ func New(c *cluster.Cluster) *Set {
 		s.Shared = append(s.Shared, s.connect(i, i, s.requestTimeout()))
 	}
 	s.Probe = s.connect(s.probeHost(), probeConnections, liveness.ClientTimeout)
-	for _, newWorkload := range append(registry, commitMode) { // a setting selects that one, whichever others run
+	for _, newWorkload := range append(registry, commitMode, resize) { // settings select those two, which have no names
 		h := newWorkload(s)
 		s.hooks = append(s.hooks, h)
 		c.Settings = append(c.Settings, h.settings...)

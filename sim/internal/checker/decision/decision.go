@@ -49,6 +49,7 @@ func (e *entry) check() {
 			c := change{entry: e, topic: topic, old: old, next: next}
 			c.checkMissedElection()
 			c.checkRestarts()
+			c.checkRaisedMinISR()
 			if !reflect.DeepEqual(old, next) { // a snapshot replaces unchanged partitions too
 				c.checkEpochs()
 				if (mayTrail(old) || mayTrail(next)) && !c.isUnclean() {
@@ -60,6 +61,7 @@ func (e *entry) check() {
 				c.checkISR()
 				c.checkELR()
 				c.checkReassignment()
+				c.checkDefaultMinISR()
 			}
 		}
 	}

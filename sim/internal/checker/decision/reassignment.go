@@ -75,6 +75,7 @@ func (c change) checkNewMove(move *metadata.PlannedMove) {
 	if earlier, ok := c.before.PlannedMove(move.Topic, move.Index); ok {
 		current = earlier.Replicas
 	}
+	c.checkPlannedFactor(current, move.Replicas)
 	for _, node := range minus(move.Replicas, slices.Concat(current, c.next.Replicas)) {
 		if !c.after.AcceptsReplicas(node) {
 			c.fail("planned moves respect cordons and racks", "the destination accepts no replicas", node)

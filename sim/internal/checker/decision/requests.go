@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 type partitionName struct {
@@ -22,25 +23,38 @@ type requests struct {
 	reassigned    map[partitionName]bool // by AlterPartitionReassignments
 	unclean       map[string]bool        // topics with an unclean election of a named replica
 	cancelledPlan bool                   // a request has cancelled the unfinished moves of a rebalance
+	drained       bool                   // a request has drained a node
+	// The topics that were created with and without a replication factor, and those whose factor a request has changed. A
+	// name that was reused can be in both of the first two.
+	namedFactor, omittedFactor, resized map[string]bool
 }
 
 func newRequests() *requests {
 	return &requests{
 		assignments: map[string][]nodes{}, reassigned: map[partitionName]bool{},
-		unclean: map[string]bool{},
+		unclean:     map[string]bool{},
+		namedFactor: map[string]bool{}, omittedFactor: map[string]bool{}, resized: map[string]bool{},
 	}
 }
 
 func (r *requests) record(body kmsg.Request) {
 	switch req := body.(type) {
 	case *kmsg.AlterPartitionAssignmentsRequest:
-		if balance, _ := wire.BalanceRequestOf(req); balance != nil && balance.Action == wire.BalanceCancel {
-			r.cancelledPlan = true
+		if balance, _ := wire.BalanceRequestOf(req); balance != nil {
+			r.recordBalance(balance)
 		}
 		for _, t := range req.Topics {
 			for _, p := range t.Partitions {
 				r.assign(t.Topic, p.Replicas)
 				r.reassigned[partitionName{strings.Clone(t.Topic), p.Partition}] = true
+			}
+		}
+	case *kmsg.CreateTopicsRequest:
+		for _, t := range req.Topics {
+			if t.ReplicationFactor == -1 && len(t.ReplicaAssignment) == 0 || backupwire.FollowsSize.In(&t.UnknownTags) {
+				r.omittedFactor[strings.Clone(t.Topic)] = true
+			} else {
+				r.namedFactor[strings.Clone(t.Topic)] = true
 			}
 		}
 	case *kmsg.ElectLeadersRequest:
@@ -50,6 +64,19 @@ func (r *requests) record(body kmsg.Request) {
 				r.unclean[strings.Clone(t.Topic)] = true // the request's buffer is reused
 			}
 		}
+	}
+}
+
+func (r *requests) recordBalance(req *wire.BalanceRequest) {
+	switch req.Action {
+	case wire.BalanceCancel:
+		r.cancelledPlan = true
+	case wire.BalanceDrain:
+		r.drained = true
+	case wire.BalanceReplicas:
+		r.resized[req.Topic] = true
+	case wire.BalanceAuto:
+		r.omittedFactor[req.Topic] = true
 	}
 }
 

@@ -1,0 +1,65 @@
+package decision
+
+import "github.com/pawlbroker/pawl/broker/metadata"
+
+// This file checks the replication factors and the minimum ISRs that the controller chooses by itself.
+
+const (
+	checkFactor = "a replication factor changes only on request, or with the brokers"
+	checkMinISR = "the default minimum ISR follows the replicas"
+)
+
+// checkPlannedFactor checks a planned move from the current replicas. A factor that a client has named stays. Any other
+// grows to three at most, and shrinks only in a drain that leaves too few brokers.
+func (c change) checkPlannedFactor(current, planned nodes) {
+	name := c.topic.Name
+	if len(planned) == len(current) || metadata.IsInternal(name) || c.requests.resized[name] {
+		return
+	}
+	open := 0
+	for b := range c.after.Brokers() {
+		if c.after.AcceptsReplicas(b.Node) {
+			open++
+		}
+	}
+	switch {
+	case c.requests.namedFactor[name] && !c.requests.omittedFactor[name]:
+		c.fail(checkFactor, "the topic was created with a factor", planned[0])
+	case len(planned) > max(3, len(current)):
+		c.fail(checkFactor, "the move goes beyond three replicas", planned[0])
+	case len(planned) < len(current) && (!c.requests.drained || len(planned) < open):
+		c.fail(checkFactor, "the move gives up a replica for which there is a broker", planned[0])
+	}
+}
+
+// checkDefaultMinISR checks the minimum that the other checkers take from the image, if nothing sets one.
+func (c change) checkDefaultMinISR() {
+	const name = "min.insync.replicas"
+	for _, config := range c.topic.Configs {
+		if config.Name == name {
+			return
+		}
+	}
+	for _, source := range [...]metadata.NodeID{metadata.EveryBroker, metadata.ControllerStaticConfig} {
+		if _, isSet := c.after.BrokerConfig(source, name); isSet {
+			return
+		}
+	}
+	want := 1
+	if len(original(c.next)) >= 3 && c.after.FeatureLevel() >= metadata.LevelSafeDefaults {
+		want = 2
+	}
+	if c.after.EffectiveMinISR(c.next) != want {
+		c.fail(checkMinISR, "it is 2 with three replicas that are not being added, and otherwise 1", c.next.Leader)
+	}
+}
+
+// checkRaisedMinISR checks that a partition which takes writes still does after a new feature level.
+func (c change) checkRaisedMinISR() {
+	if c.before.FeatureLevel() == c.after.FeatureLevel() {
+		return
+	}
+	if len(c.next.ISR) >= c.before.EffectiveMinISR(c.next) && len(c.next.ISR) < c.after.EffectiveMinISR(c.next) {
+		c.fail(checkMinISR, "the feature level stops the partition", c.next.Leader)
+	}
+}
