@@ -131,10 +131,6 @@ spec:
               value: "PLAINTEXT://$(POD).$(DOMAIN):9092"
             - name: PAWL_CONTROLLER_QUORUM_VOTERS
               value: "0@pawl-0.$(DOMAIN):9093,1@pawl-1.$(DOMAIN):9093,2@pawl-2.$(DOMAIN):9093"
-            - name: PAWL_DEFAULT_REPLICATION_FACTOR
-              value: "3"
-            - name: PAWL_MIN_INSYNC_REPLICAS
-              value: "2"
             - name: PAWL_PEER_ADVERTISE
               value: "$(POD).$(DOMAIN):9093"
             - name: PAWL_PEER_LISTEN

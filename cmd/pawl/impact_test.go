@@ -35,7 +35,7 @@ func TestFailedUndeleteSaysHowToTurnOnTheTrash(t *testing.T) {
 
 func TestCommandsStateTheirEffects(t *testing.T) {
 	d := develop(t, 3)
-	d.expect(true, "topic create orders --partitions 1 --replication 3")
+	d.expect(true, "topic create orders --partitions 1 --replication 3 --config min.insync.replicas=2")
 	const tooFew = "below its min.insync.replicas"
 	d.expect(false, "topic replicas orders 1", tooFew)
 	d.expect(true, "cluster move orders 0 --to 3", "orders/0 becomes less durable")

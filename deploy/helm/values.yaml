@@ -30,8 +30,7 @@ hooks:
   podLabels: {}
   podAnnotations: {}
 
-# Broker settings, such as `num.partitions: 6`. With three or more voters,
-# default.replication.factor defaults to 3 and min.insync.replicas to 2.
+# Broker settings, such as `num.partitions: 6`.
 config:
   pawl.trash.retention.ms: 86400000
 # Further environment variables in Kubernetes' format, for settings and credentials that are in Secrets.

@@ -183,10 +183,8 @@ func TestProgramThatIsNotThereIsAnError(t *testing.T) {
 func TestArgumentsOfNodes(t *testing.T) {
 	for n, want := range map[int]string{
 		1: "serve --node-id 1 --data-dir d/1 --listen h:9092 --http h:9292 --set a=b",
-		2: "serve --node-id 2 --data-dir d/2 --listen h:9093 --http h:9293 --peer-listen h:9193 --controllers 1@h:9192 --set authorizer.class.name=" +
-			" --set default.replication.factor=2 --set min.insync.replicas=1 --set a=b",
-		4: "serve --node-id 4 --data-dir d/4 --listen h:9095 --http h:9295 --peer-listen h:9195 --controllers 1@h:9192,2@h:9193,3@h:9194 --set authorizer.class.name=" +
-			" --set default.replication.factor=3 --set min.insync.replicas=2 --set a=b",
+		2: "serve --node-id 2 --data-dir d/2 --listen h:9093 --http h:9293 --peer-listen h:9193 --controllers 1@h:9192 --set authorizer.class.name= --set a=b",
+		4: "serve --node-id 4 --data-dir d/4 --listen h:9095 --http h:9295 --peer-listen h:9195 --controllers 1@h:9192,2@h:9193,3@h:9194 --set authorizer.class.name= --set a=b",
 	} {
 		nodes, err := planNodes(n, "h:9092", "d")
 		if err != nil {

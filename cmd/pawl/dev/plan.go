@@ -117,9 +117,6 @@ func serveArgs(nodes []node, i int, set []string) []string {
 		if n.configFile == "" && !slices.ContainsFunc(set, func(s string) bool { return strings.HasPrefix(s, "super.users=") }) {
 			args = append(args, "--set", "authorizer.class.name=")
 		}
-		for _, d := range replicationDefaults(len(nodes)) {
-			args = append(args, "--set", d)
-		}
 	}
 	for _, s := range slices.Concat(n.settings, set) {
 		if dir := journalDir(s, nodes, i); dir != "" {
@@ -139,14 +136,4 @@ func journalDir(setting string, nodes []node, i int) string {
 		return ""
 	}
 	return filepath.Join(dir, strconv.Itoa(nodes[i].ID))
-}
-
-// replicationDefaults returns the replication settings for a cluster of the given size: up to three replicas, of which
-// half, rounded up, must be in sync.
-func replicationDefaults(nodes int) []string {
-	replicas := min(nodes, 3)
-	return []string{
-		fmt.Sprintf("default.replication.factor=%d", replicas),
-		fmt.Sprintf("min.insync.replicas=%d", replicas/2+replicas%2),
-	}
 }

@@ -68,8 +68,6 @@ process.roles:
 
 {{/* Settings that config may override. */}}
 {{- define "pawl.defaultSettings" -}}
-default.replication.factor: "{{ min 3 .Values.voters }}"
-min.insync.replicas: "{{ min 2 .Values.voters }}"
 {{- if include "pawl.httpPorts" . | fromYaml }}
 {{- $name := include "pawl.name" . }}
 pawl.http.allowed.hosts: {{ $name }}{{ range list "" ".svc" ".svc.cluster.local" }},{{ $name }}.$(NAMESPACE){{ . }}{{ end }}
@@ -85,7 +83,7 @@ super.users: User:admin
 
 {{/* All settings as environment variables, so that changing one restarts the pods. */}}
 {{- define "pawl.env" -}}
-{{- $settings := include "pawl.defaultSettings" . | fromYaml }}
+{{- $settings := include "pawl.defaultSettings" . | fromYaml | default dict }}
 {{- $taken := list "POD" "NAMESPACE" "DOMAIN" "ADMIN_PASSWORD" }}
 {{- range $key, $value := include "pawl.fixedSettings" . | fromYaml }}
   {{- $taken = append $taken (include "pawl.variable" $key) }}

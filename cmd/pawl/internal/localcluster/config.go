@@ -45,10 +45,7 @@ func (c Config) Validate() error {
 
 // allSettings returns the defaults for tests, followed by the caller's overrides.
 func (c Config) allSettings() []string {
-	replicas := min(c.Nodes, 3)
 	return append([]string{
-		fmt.Sprint("default.replication.factor=", replicas),
-		fmt.Sprint("min.insync.replicas=", (replicas+1)/2),
 		"group.initial.rebalance.delay.ms=0",
 		"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0", "group.streams.assignment.interval.ms=0",
 		"pawl.recovery.wait.ms=0", // no fault here loses synced data
