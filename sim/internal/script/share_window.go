@@ -6,14 +6,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/sim/internal/checker/share"
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 // fillShareWindow has a share consumer accept every record but one. It must get exactly the records up to the lock limit
-// after that one, and the next ones once it has accepted that too.
+// after that one, and the next ones once it has accepted that too. It then rejects a record whose dead letter must wait.
 func fillShareWindow(e *env) {
-	const accept = 1
+	const accept, reject = 1, 3
+	ackType := int8(accept)
 	locks, held := 2+e.rng.Int64N(6), e.rng.Int64N(4)
 	e.bootForClients(1, cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 		cluster.Setting("group.share.min.partition.max.record.locks", 1), cluster.Setting("group.share.partition.max.record.locks", locks))
@@ -34,7 +36,7 @@ func fillShareWindow(e *env) {
 			var p kmsg.ShareFetchRequestTopicPartition
 			for _, offset := range accepted {
 				p.AcknowledgementBatches = append(p.AcknowledgementBatches, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
-					FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{accept},
+					FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{ackType},
 				})
 			}
 			before, accepted = next, nil
@@ -58,4 +60,15 @@ func fillShareWindow(e *env) {
 	e.requireEqual("the end of the records behind an unfinished one", next, held+locks)
 	consume(held)
 	e.requireEqual("the end of the delivered records", next, end)
+
+	const createsTopics = "errors.deadletterqueue.auto.create.topics.enable"
+	e.configure(allBrokers, createsTopics, "false")
+	e.produce(acksAll, message{})
+	ackType = reject
+	consume()
+	e.restart(1)
+	e.configure(allBrokers, createsTopics, "true")
+	e.under(share.CheckDrained, func() {
+		e.await("the dead letter is written without a consumer", func() bool { return e.Machine(1).Node.ShareSample().Stats.DeadLetters == 1 })
+	})
 }
