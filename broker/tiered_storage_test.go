@@ -517,7 +517,7 @@ func TestReadDuringAFailureOfTheStoreBlamesNoObject(t *testing.T) {
 		h.fill(4)
 		fail(h)
 		p := h.fetch("t", 0, 0)
-		if err := h.node.Table().Tier().Problem(h.log()); p.ErrorCode != 0 || len(p.RecordBatches) > 0 || err != nil {
+		if err := h.node.Table().Tier().Problem(h.log()); p.ErrorCode != kerr.NotLeaderForPartition.Code || err != nil {
 			t.Errorf("%s: error code %d, %d bytes, problem %v", name, p.ErrorCode, len(p.RecordBatches), err)
 		}
 	}

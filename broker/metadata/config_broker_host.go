@@ -46,7 +46,7 @@ var ignoredHostConfigs = markHidden(slices.Concat(
 		{Name: "sasl.login.refresh.window.factor", Type: DoubleConfig},
 		{Name: "sasl.login.refresh.window.jitter", Type: DoubleConfig},
 	}),
-	markInert("A fetch waits for the object store as long as its own max wait allows.", []*ConfigDef{
+	markInert("A fetch's own max wait decides how long it waits for the object store.", []*ConfigDef{
 		{Name: "remote.fetch.max.wait.ms", Type: IntConfig, Check: atLeast(1)},
 	}),
 	markInert("Followers do not use the object store.", []*ConfigDef{

@@ -23,6 +23,7 @@ package partition
 //     Corruption is KAFKA_STORAGE_ERROR.
 //   - A leader serves the uploaded records of a tiered topic from its cache (KIP-405). While it loads them, the
 //     partition has no records.
+//   - A consumer's fetch of one partition never ends empty below the readable end; see fetch_false_gap.go.
 //
 // Versions: 5 adds the log start offset, 7 sessions (KIP-227), 9 the current leader
 // epoch (KIP-320), 11 the rack, 12 the last fetched epoch, 13 topic ids, 15 the
@@ -253,6 +254,10 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 		f.finalGaps = nil
 	}
 	availableBytes, readJobs, respondNow, blocked := h.collect(f, timedOut, at, out)
+	if readJobs == 0 && len(f.partitions) == 1 && f.isFalseGap(&f.partitions[0].readResult, f.partitions[0].entry) {
+		f.awaitRecords()
+		timedOut = at.Now >= f.deadline
+	}
 	hasResponse := respondNow || readJobs > 0 || availableBytes >= f.minBytes
 	if f.stream != nil && f.stream.sendAt <= at.Now {
 		f.stream.sendAt = clock.Never
@@ -361,7 +366,7 @@ func (h *fetchHandler) collect(
 			readJobs++
 		}
 		// An idle entry must watch its partition, whose next change makes it ready again.
-		if full || result.reportable(e) {
+		if full || result.reportable(e) || f.isFalseGap(&result, e) {
 			f.partitions = append(f.partitions, responsePartition{result, e})
 		} else if result.blockedErr == nil && result.deferredBytes == 0 && !result.awaitsRemote && e.Watched() {
 			f.session.MarkIdle(e)

@@ -38,7 +38,7 @@ func (h *fetchHandler) holdFinalGaps(f *pendingFetch, at Moment, out *Out) bool 
 		f.finalGaps[part.entry], foundGap = part.limit, true
 		// A promoted mirror counts too, since it ends in its gap until the first producer has moved.
 		if topic, ok := h.Image.TopicByID(part.partition.Topic.ID); ok && topic.Mirror != nil && f.version < finalGapVersion {
-			part.region.Len = 0
+			part.region.Len, part.limit = 0, part.entry.Offset
 		}
 	}
 	if !foundGap || hasResponse {

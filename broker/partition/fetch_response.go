@@ -95,6 +95,10 @@ func (b *responseBuilder) add(result *responsePartition) {
 		return // it was dropped from the session meanwhile
 	}
 	b.table.counters.countFetch(b.fetch, result.partition, result.errorCode)
+	// This is not counted as a failure, because the wait may be for a quota, and the store has its own alert.
+	if b.fetch.isFalseGap(&result.readResult, e) {
+		result.failFalseGap()
+	}
 	hasRecords := result.region.Len > 0
 	if hasRecords && b.hasRecords && result.region.Len > min(b.bytesLeft, int64(e.MaxBytes)) {
 		hasRecords = false

@@ -55,5 +55,14 @@ func (c *Client) Fetch(r Route, offset int64, options FetchOptions) (*kmsg.Fetch
 		return nil, ErrIncomplete
 	}
 	data := &resp.Topics[0].Partitions[0]
+	ClearLoadingError(data)
 	return data, kerr.ErrorForCode(data.ErrorCode)
+}
+
+// ClearLoadingError turns the error of a pawl leader that is still loading the records from the object store into a
+// result without records. A real NOT_LEADER_OR_FOLLOWER has no offsets.
+func ClearLoadingError(p *kmsg.FetchResponseTopicPartition) {
+	if p.ErrorCode == kerr.NotLeaderForPartition.Code && p.HighWatermark > 0 {
+		p.ErrorCode = 0
+	}
 }

@@ -62,6 +62,7 @@ func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetc
 	found := entries[Fetched]{}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
+			kclient.ClearLoadingError(&t.Partitions[i])
 			found.add(t.Topic, t.TopicID, t.Partitions[i].Partition, &t.Partitions[i])
 		}
 	}

@@ -85,9 +85,10 @@ type fetchExchange struct {
 	mayBeRemote func(history.Partition, record.Offset) bool // see mayAwaitStore; may be nil
 }
 
-// mayAwaitStore reports whether the records at a partition's fetch offset may have to come from the object store.
+// mayAwaitStore reports whether a partition may be empty because its records have to come from the object store. The
+// only partition of a fetch never may, since that looks like a gap.
 func (x *fetchExchange) mayAwaitStore(p *kmsg.FetchRequestTopicPartition) bool {
-	return x.mayBeRemote != nil && x.mayBeRemote(history.Partition{Topic: x.topic, Index: p.Partition}, record.Offset(p.FetchOffset))
+	return len(x.requested) > 1 && x.mayBeRemote != nil && x.mayBeRemote(history.Partition{Topic: x.topic, Index: p.Partition}, record.Offset(p.FetchOffset))
 }
 
 // responseFor returns a partition of the response, or nil.
@@ -140,7 +141,7 @@ func (x *fetchExchange) problem() string {
 	return ""
 }
 
-// recordsAreAvailable reports whether some partition has readable local records at its fetch offset, and neither an
+// recordsAreAvailable reports whether some partition must return records from its fetch offset, and has neither an
 // error nor a redirection to another replica.
 func (x *fetchExchange) recordsAreAvailable() bool {
 	for i := range x.requested {

@@ -97,7 +97,7 @@ func (c *Cluster) DisableChecks() {
 	}
 }
 
-// AllowRemoteReads accepts a Fetch response without records for the offsets that mayBeRemote accepts. A read from
+// AllowRemoteReads lets a Fetch of several partitions return no records for the offsets that mayBeRemote accepts. A read from
 // the object store may outlast the request's wait time.
 func (c *Cluster) AllowRemoteReads(mayBeRemote func(history.Partition, record.Offset) bool) {
 	for _, s := range c.sessions {

@@ -67,13 +67,15 @@ func (positions consumerPositions) seek(c *Client, t Topic, target record.Timest
 	}
 }
 
-// fetch reads from the topic's position with a random size limit, and advances the position. A position that
-// is out of range is dropped.
+// fetch reads from the topic's position with random limits, and advances the position. A position that is out of range
+// is dropped. Like Erlang's brod, it takes an empty response below the last stable offset for a gap, and skips an offset.
 func (positions consumerPositions) fetch(c *Client, t Topic) {
 	p := t.Partition()
 	from := positions[t]
 	maxBytes := c.Boundary.ByteLimit(c.Rand, int32(1)<<c.Rand.IntN(16), 0)
-	resp := c.sendToLeader("fetch", p, kafka.FetchRequest(p, from, maxBytes))
+	req := kafka.FetchRequest(p, from, maxBytes)
+	req.MaxWaitMillis = int32(c.Rand.IntN(3)) * 10
+	resp := c.sendToLeader("fetch", p, req)
 	if resp == nil {
 		return
 	}
@@ -83,6 +85,10 @@ func (positions consumerPositions) fetch(c *Client, t Topic) {
 			c.Watcher.OutOfRange(p, from)
 		}
 		delete(positions, t)
+	}
+	if got.ErrorCode == 0 && len(got.RecordBatches) == 0 && int64(from) < got.LastStableOffset {
+		c.OnSkippedOffsets(p, from, from+1)
+		positions[t] = from + 1
 	}
 	for _, b := range c.Consume(p, from, got.RecordBatches) {
 		positions[t] = b.NextOffset()
