@@ -107,6 +107,7 @@ func (n *Node) publishMetadata(now clock.Instant) {
 	n.meters.quorum.Applied(log.Quorum().Applied(), now)
 	c.membership.ObserveWall(n.env.Clock.Wall(), now, &c.membershipOut)
 	c.membership.SetSoleVoter(c.controller.IsSoleVoter(), now, &c.membershipOut)
+	n.partitionTable.SetSoleVoter(c.controller.IsSoleVoter())
 	c.membership.SetImage(log.Image(), log.Applied(), now, &c.membershipOut)
 	// The response to a forwarded request waits until the local image includes the request's changes.
 	c.forwarder.SetApplied(log.Applied(), &c.forwarderOut)

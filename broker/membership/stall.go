@@ -26,7 +26,7 @@ func (m *Member) DiskStalled(stalled bool, out *Out) bool {
 
 // Unreachable is DiskStalled for a leader that its followers cannot fetch from.
 func (m *Member) Unreachable(unreachable bool, out *Out) bool {
-	suspend := unreachable && m.joined && !m.soleVoter
+	suspend := unreachable && m.joined
 	if suspend && !m.unreachable {
 		assert.Reached("membership: heartbeats suspended by unreachable followers")
 		out.Lines = append(out.Lines, Line{

@@ -39,6 +39,11 @@ func (h *produceHandler) validate(p *local.Partition, r *pendingProduce, data wi
 	if err := checkWritable(p, r.acks); err != nil {
 		return err
 	}
+	if r.acks != acksAll {
+		if err := h.table.reachability.checkAcksOne(p, at.Now); err != nil {
+			return err
+		}
+	}
 	if p.Topic.Config.Mirrored {
 		return errMirrored
 	}

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -14,6 +15,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
+
+var errSelfFencing = fmt.Errorf("%w: the broker is fencing itself, because its followers cannot fetch from it", replica.ErrNotLeader)
+
+// SetSoleVoter says whether this node is the only voter of the metadata quorum.
+func (t *Table) SetSoleVoter(isSoleVoter bool) { t.reachability.isSoleVoter = isSoleVoter }
 
 // Unreachable reports whether writes fail because followers cannot fetch from this broker, while the controller hears
 // from them. The broker should then give up its leaderships.
@@ -29,15 +35,18 @@ func (t *Table) AbandonHandover() {
 }
 
 // reachability decides whether a broker that its followers cannot reach hands over its leaderships by self-fencing. That discards
-// the uncommitted records of all its partitions, including those that were acknowledged with acks=1.
+// the uncommitted records of all its partitions, so none of them may have been acknowledged.
 type reachability struct {
 	*local.Catalog
+	isSoleVoter bool // the only controller cannot be fenced
 	unreachable bool
 	warned      string                  // the last logged reason not to hand over in the current fault
 	stalls      map[storage.LogID]stall // the partitions for which it has handed over, until they commit
 	// retryFrom is when an ISR without this broker begins to show that the others can replicate, so that a handover may be
 	// repeated. Such an ISR must be newer than the last handover, or have outlasted the first by MaxLag.
 	retryFrom clock.Instant
+	// mayBeFencedUntil outlasts a handover, since the controller may have acted on it already. A lease shows that it has not.
+	mayBeFencedUntil clock.Instant
 }
 
 // stall is where a partition stood when its leader handed over.
@@ -64,7 +73,7 @@ func (r *reachability) mayRetry(now clock.Instant) bool {
 
 func (r *reachability) review(now clock.Instant, out *Out) {
 	var stalled []*local.Partition
-	if r.unreachable || r.MetadataRecent(now) {
+	if !r.isSoleVoter && (r.unreachable || r.MetadataRecent(now)) {
 		stalled = r.stalledPartitions(now)
 	}
 	continues, repeats := r.unreachable, slices.ContainsFunc(stalled, r.stalledBefore)
@@ -75,10 +84,11 @@ func (r *reachability) review(now clock.Instant, out *Out) {
 	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
 		r.warn("nothing has committed since it last fenced itself", out)
-	case slices.ContainsFunc(r.SortedPartitions(), func(p *local.Partition) bool { return r.wouldLoseOldRecords(p, repeats, now) }):
-		r.warn("self-fencing would discard acknowledged records that are older than replica.lag.time.max.ms", out)
+	case slices.ContainsFunc(r.SortedPartitions(), successorMayLackRecords):
+		assert.Reached("partition: leaderships kept for acknowledged records")
+		r.warn("self-fencing would discard acknowledged records", out)
 	default:
-		r.unreachable = true
+		r.unreachable, r.mayBeFencedUntil = true, now.Add(r.StaleAfter)
 		if repeats {
 			r.retryFrom = clock.Never
 		} else if !continues {
@@ -123,28 +133,25 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
 }
 
-// wouldLoseOldRecords reports whether p's next leader would lack acknowledged records, and has lagged for MaxLag. The
-// first handover is a failover, for which a topic may allow an unclean election. A repeated one can come at any later time.
-func (r *reachability) wouldLoseOldRecords(p *local.Partition, repeats bool, now clock.Instant) bool {
-	hasUncommitted := p.Replica.UnderMinISR() && p.Replica.HasUncommittedAcks()
-	risksUnclean := repeats && p.Topic.Config.UncleanLeaderAllowed
-	if !hasUncommitted && !risksUnclean {
-		return false
-	}
-	var all, successors []replica.FollowerStatus
+// successorMayLackRecords reports whether this broker leads p, and has acknowledged a record that the next leader may lack.
+// An unclean election can choose any follower, since the eligible ones may be fencing themselves too.
+func successorMayLackRecords(p *local.Partition) bool {
+	lacks := false
 	p.Replica.EachFollower(func(f replica.FollowerStatus) {
-		all = append(all, f)
-		if b := r.Broker(f.Node); f.MayLead && b != nil && b.Active {
-			successors = append(successors, f)
-		}
+		lacksCommitted := p.Topic.Config.UncleanLeaderAllowed && !f.MayLead && max(f.Durable, 0) < p.Replica.HighWatermark()
+		lacks = lacks || lacksCommitted || p.Replica.HasUncommittedAcks()
 	})
-	if risksUnclean && len(successors) == 0 {
-		successors = all // one that is down may return during the handover
+	return lacks
+}
+
+// checkAcksOne returns an error if a write to p must not be acknowledged before its commit, because this broker may be
+// about to be fenced.
+func (r *reachability) checkAcksOne(p *local.Partition, now clock.Instant) error {
+	if (r.unreachable || now < r.mayBeFencedUntil) && p.Replica.HasFollowers() {
+		assert.Reached("partition: acks=1 rejected while the broker fences itself")
+		return errSelfFencing
 	}
-	return slices.ContainsFunc(successors, func(f replica.FollowerStatus) bool {
-		lacksCommitted := !f.MayLead && f.Durable < p.Replica.HighWatermark()
-		return (hasUncommitted || lacksCommitted) && now >= f.CaughtUpAt.Add(r.Node.MaxLag)
-	})
+	return nil
 }
 
 func (r *reachability) warn(reason string, out *Out) {

@@ -151,7 +151,7 @@ func (r *Replica) AppendFailed(err error, retryAt clock.Instant, out *Out) recor
 // rollBackTo lowers the log end offset to end and drops the epochs that start at or above
 // it.
 func (r *Replica) rollBackTo(end record.Offset) {
-	r.logEnd = end
+	r.logEnd, r.acksOneEnd = end, min(r.acksOneEnd, end)
 	for n := len(r.epochs); n > 0 && r.epochs[n-1].Start >= end; n-- {
 		r.epochs = r.epochs[:n-1]
 	}

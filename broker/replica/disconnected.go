@@ -71,5 +71,5 @@ func (r *Replica) CutOff(n *Node, now clock.Instant) bool {
 	return hasSuccessor && stalled >= ls.minISR
 }
 
-// HasUncommittedAcks reports whether this broker may have acknowledged records that are not committed.
-func (r *Replica) HasUncommittedAcks() bool { return r.highWatermark < min(r.acksOneEnd, r.synced) }
+// HasUncommittedAcks reports whether this broker may have acknowledged records that are not committed, or will once it has synced them.
+func (r *Replica) HasUncommittedAcks() bool { return r.highWatermark < r.acksOneEnd }

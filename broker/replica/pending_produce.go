@@ -22,6 +22,9 @@ func (p *pendingProduce) next() record.Offset { return p.base + record.Offset(p.
 // a duplicate batch. If acksAll is set, the ticket completes when they are committed;
 // otherwise when they are synced locally. It may complete in this call.
 func (r *Replica) Await(base, next record.Offset, acksAll bool, ticket Ticket, out *Out) {
+	if !acksAll {
+		r.acksOneEnd = max(r.acksOneEnd, next)
+	}
 	if (acksAll && next <= r.highWatermark) || (!acksAll && next <= r.synced) {
 		out.Done = append(out.Done, Done{Ticket: ticket, Base: base})
 		return

@@ -173,6 +173,7 @@ func decisionHost(c *Cluster) replication.DecisionHost {
 			q := c.Machines[node].Node.Quorum()
 			return q != nil && (q.Leading() || q.IsSoleVoter())
 		},
+		FencesItself: func(node int) bool { return c.Machines[node].Node.Table().Unreachable() },
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -84,15 +85,50 @@ func TestLargeHealthReportsDelayNoHeartbeat(t *testing.T) {
 	})
 }
 
-func TestLateWriteDoesNotCostOldRecords(t *testing.T) {
+func TestWaitingWriteDoesNotCostAcknowledgedRecords(t *testing.T) {
+	for _, mode := range commitModes {
+		for _, age := range []time.Duration{0, time.Minute} {
+			mustPlay(t, func(e *env) {
+				e.config.MinISR = 2
+				e.bootWithCommit(4, mode)
+				e.create(topic, 1, 2, 3, 4)
+				e.dropLargePackets(2, 3, 4)
+				e.produce(1, message{valueBytes: largeValueBytes})
+				e.never(age, "the leader hands over", func() bool { return e.partition().Leader != 2 })
+				e.requireEqual("the changes of leader", e.keepWriting(20*time.Second), 0)
+			})
+		}
+	}
+}
+
+func TestLeaderAcknowledgesNothingUncommittedWhileItFencesItself(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.config.MinISR = 2
 		e.boot(4, 1)
 		e.create(topic, 1, 2, 3, 4)
 		e.dropLargePackets(2, 3, 4)
-		e.produce(1, message{valueBytes: largeValueBytes})
-		e.never(time.Minute, "the leader hands over", func() bool { return e.partition().Leader != 2 })
-		e.requireEqual("the changes of leader", e.keepWriting(20*time.Second), 0)
+		batch := record.NewBuilder().Append(e.Clocks.Now(), nil, make([]byte, largeValueBytes)).Build(record.Options{})
+		for range 40 {
+			if e.keepWriting(500 * time.Millisecond); e.Machine(2).Node.Table().Unreachable() {
+				break
+			}
+		}
+		req := kafka.ProduceRequest(firstPartition, batch, waitLimit)
+		req.Acks = 1
+		e.request(2, req, kerr.NotLeaderForPartition)
+		e.require(e.partition().Leader == 2, "the write came after the handover")
+		e.await("the followers take over", func() bool { return e.partition().Leader > 2 })
+	})
+}
+
+func TestSoleVoterGoesOnAcceptingAcksOne(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(3, 1)
+		e.create(topic, 1, 1, 2, 3)
+		e.dropLargePackets(1, 2, 3)
+		e.keepWriting(10 * time.Second)
+		e.produce(1, message{})
 	})
 }
 

@@ -6,6 +6,7 @@ package monitor
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -71,14 +72,16 @@ func (v *view) connectionEvidence(from, to metadata.NodeID) (evidence []string) 
 	return nil
 }
 
-// explainByConnection replaces a problem's cause if the connections between a leader and one of followers fail.
+// explainByConnection replaces a problem's cause by the failing connections between a leader and followers, if there are any.
 func (v *view) explainByConnection(p *health.Problem, followers []metadata.NodeID, leader metadata.NodeID) {
+	var links []string
 	for _, node := range followers {
-		evidence := append(v.connectionEvidence(node, leader), v.connectionEvidence(leader, node)...)
-		if len(evidence) > 0 {
-			p.Cause = evidence[0]
-			*p = advised(*p, advice.New("check the network, firewalls and name servers of both nodes, and their --peer-advertise"))
-			return
+		if evidence := append(v.connectionEvidence(node, leader), v.connectionEvidence(leader, node)...); len(evidence) > 0 {
+			links = append(links, evidence[0])
 		}
+	}
+	if len(links) > 0 {
+		p.Cause = strings.Join(links, "; ")
+		*p = advised(*p, advice.New("check the network, firewalls and name servers of both nodes, and their --peer-advertise"))
 	}
 }

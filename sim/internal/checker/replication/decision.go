@@ -30,7 +30,7 @@ func DecisionChecks() []string {
 	return []string{
 		checkNameReport, checkNameCommit, checkNameLearn, checkNameAddition, checkNameGrace, checkNameSupersede, checkNameCandidacy,
 		checkNameAcknowledge, checkNameProof, checkNameReadEnd, checkNameCoordinator, checkNameSequence, checkNameTransaction,
-		checkNameDivergence, checkNameDeletion,
+		checkNameDivergence, checkNameDeletion, checkNameSelfFencing,
 	}
 }
 
@@ -40,6 +40,8 @@ type DecisionHost struct {
 	Now func(node int) clock.Instant
 	// IsController reports whether a running node leads the metadata quorum, or is its only voter.
 	IsController func(node int) bool
+	// FencesItself, if set, reports whether a running node has decided to get fenced because its followers cannot reach it.
+	FencesItself func(node int) bool
 }
 
 // processEvidence is what a DecisionChecker knows of a node's running process, apart from its replicas.
@@ -187,6 +189,9 @@ func (c *DecisionChecker) Stepped(nodeIndex int) {
 	}
 	clear(process.postponed)
 	process.postponed = process.postponed[:0]
+	if c.host.FencesItself != nil && c.host.FencesItself(nodeIndex) {
+		c.checkSelfFencing(c.nodes[nodeIndex])
+	}
 }
 
 func (c *DecisionChecker) afterStep(node *nodeState, check func()) {

@@ -14,6 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
+const checkNameSelfFencing = "self-fencing discards no acknowledged record"
+
 // maxLease is the longest lease, from the sending of its heartbeat.
 const maxLease = 450 * time.Millisecond
 
@@ -54,4 +56,17 @@ func (c *DecisionChecker) hasProofSince(replica *replicaState, p *metadata.Parti
 		return member != node.id && replica.process.evidence.followers[member].confirmedAt <= since
 	}
 	return p.Leader == node.id && !slices.ContainsFunc(p.ISR, isUnconfirmed) && !slices.ContainsFunc(p.ELR, isUnconfirmed)
+}
+
+// checkSelfFencing checks that a node that wants to be fenced leads no partition with an acknowledged record that is not committed.
+func (c *DecisionChecker) checkSelfFencing(node *nodeState) {
+	for p := range c.Host.Image(node.index()).PartitionsOf(node.id) {
+		leader := node.replicaIn(logOf(p), p.LeaderEpoch)
+		if leader == nil || p.Leader != node.id || leader.process.corrupt {
+			continue
+		}
+		if acknowledged, committed := leader.process.evidence.acknowledgedEnd, c.committedEnd(leader.id); acknowledged > committed {
+			c.Violate(checkNameSelfFencing, "%s: node %d has acknowledged offset %d, and %d is committed", leader.name(), node.id, acknowledged-1, committed)
+		}
+	}
 }

@@ -49,6 +49,8 @@ type epochEvidence struct {
 	// A leader's evidence.
 	followers map[metadata.NodeID]followerEvidence
 	proposals []proposal // those of the latest partition epoch that had any
+	// acknowledgedEnd follows the first record of the last batch that it has acknowledged with acks=1.
+	acknowledgedEnd record.Offset
 }
 
 // followerEvidence is what a leader has received from one follower.

@@ -99,11 +99,14 @@ func (c *DecisionChecker) checkProduceResponse(node *nodeState, req *clientReque
 	for _, t := range resp.Topics {
 		for _, result := range t.Partitions {
 			// The models never see the last commit of a replica that is removed in the same step.
-			_, p, ok := req.partitionStates(image, t.Topic, t.TopicID, result.Partition)
+			before, p, ok := req.partitionStates(image, t.Topic, t.TopicID, result.Partition)
 			if !ok || result.ErrorCode != 0 || !isAssigned(p, node) {
 				continue
 			}
 			replica, base := node.replica(logOf(p)), record.Offset(result.BaseOffset)
+			if leader := node.replicaIn(replica.id, before.LeaderEpoch); leader != nil && !req.needsCommit {
+				leader.process.evidence.acknowledgedEnd = max(leader.process.evidence.acknowledgedEnd, base+1)
+			}
 			c.afterStep(node, func() {
 				isDurable := base < c.committedEnd(replica.id) || !req.needsCommit && c.hasSynced(replica, base)
 				if !isDurable {
