@@ -23,7 +23,7 @@ func (n *Node) handleJoined() {
 	if n.phase != joining {
 		return
 	}
-	n.phase = serving
+	n.phase, n.servingSince = serving, n.env.Clock.Now()
 	n.log(slog.LevelInfo, "serving", slog.Int("node", int(n.cfg.ID)), slog.String("cluster", n.cfg.ClusterID))
 	n.retryDeferredRequests()
 }

@@ -725,3 +725,19 @@ func TestDeposedControllerRetriesAtItsSuccessor(t *testing.T) {
 		t.Errorf("error %d", got)
 	}
 }
+
+func TestNewClusterAdvertisesEveryAPIToAWaitingClient(t *testing.T) {
+	for id := range metadata.NodeID(3) {
+		w := newTestCluster(t, 3, 3)
+		w.nodes[3].kill()
+		w.later(clock.Instant(2*time.Second), w.nodes[3].start)
+		if id == 2 {
+			w.until("node 3 starts", func() bool { return !w.nodes[3].down })
+		}
+		req := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+		got := w.nodes[id+1].roundTrip(wire.Request{Body: req}).Body.(*kmsg.ApiVersionsResponse)
+		if want := wire.APIVersionsAt(3, metadata.NewestLevel); len(got.ApiKeys) != len(want.ApiKeys) {
+			t.Errorf("node %d advertises %d of %d APIs", id+1, len(got.ApiKeys), len(want.ApiKeys))
+		}
+	}
+}

@@ -90,6 +90,7 @@ type Node struct {
 	pendingDirs []job.Dir
 	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
 	deferredRequests []Request
+	servingSince     clock.Instant
 	// produce holds a Produce request during its Step, which saves an allocation, and is zero between Steps. Other
 	// requests are allocated, because their handlers may keep them.
 	produce Request

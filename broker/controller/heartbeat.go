@@ -26,7 +26,8 @@ import (
 //     new leaderships, and other replicas take over its partitions. It stays in the ISRs,
 //     so that nothing commits without it while it may serve reads. Once it has replayed
 //     those changes, which ends its lease, it is fenced and told to shut down. Until then
-//     it keeps the partitions that no other replica can lead.
+//     it keeps the partitions that no other replica can lead. It stays marked until it
+//     registers again, which shows that it has lost no unsynced records.
 //   - The only broker of a cluster may shut down at once, and is still the leader when it
 //     returns.
 //   - A fenced broker may shut down at once.
@@ -102,6 +103,9 @@ func (s *sequence) updateBrokerState(image metadata.Image, b *metadata.Broker, r
 			}
 		}
 		s.fence(b.Node)
+		if !req.WantFence && image.FeatureLevel() >= metadata.LevelSafeDefaults {
+			s.records = append(s.records, &metadata.BrokerChange{Node: b.Node, Epoch: b.Epoch, Fenced: true, InShutdown: true})
+		}
 		resp.IsFenced = true
 		resp.ShouldShutdown = req.WantShutdown
 	default:

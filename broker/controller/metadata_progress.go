@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"slices"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 // metadataProgress tracks whether a broker follows the metadata log. One whose disk is full, or whose link drops large
@@ -37,4 +40,20 @@ func (s *Sessions) ObserveSnapshot(n metadata.NodeID, receivedBytes int64, now c
 func (s *Sessions) StandsStill(n metadata.NodeID, now clock.Instant) bool {
 	sess := s.byNode[n]
 	return sess != nil && now.Sub(sess.progress.movedAt) >= s.cfg.Timeout && sess.progress.applied < sess.progress.committed
+}
+
+// ExcuseFullDisk keeps a broker with a full disk from standing still, unless a replica with space could take its place in an
+// ISR. Fencing it would otherwise only stop its reads. It must precede ObserveRequest for each heartbeat.
+func (s *Sessions) ExcuseFullDisk(image metadata.Image, n metadata.NodeID, now clock.Instant) {
+	if !s.StandsStill(n, now) || !diskFull(image, n) {
+		return
+	}
+	for p := range image.PartitionsOf(n) {
+		canReplace := func(other metadata.NodeID) bool { return canLead(image, p, other) && !replicaDiskFull(image, p, other) }
+		if slices.Contains(p.ISR, n) && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), canReplace) {
+			return
+		}
+	}
+	assert.Reached("controller: full broker stays unfenced although its metadata stands still")
+	s.byNode[n].progress.movedAt = now
 }

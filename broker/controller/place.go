@@ -86,7 +86,7 @@ func newPlacer(image metadata.Image, rng *rand.Rand) *placer {
 	byRack := shuffledBrokersByRack(image, rng)
 	p := &placer{rackCount: len(byRack), replicasByRack: make([]int, len(byRack))}
 	for b := range image.Brokers() {
-		if b.InShutdown {
+		if b.Stopping() {
 			p.shuttingDown = append(p.shuttingDown, b.Node)
 		} else if image.Cordoned(b.Node) {
 			p.cordoned = append(p.cordoned, b.Node)
@@ -117,7 +117,7 @@ func newPlacer(image metadata.Image, rng *rand.Rand) *placer {
 func shuffledBrokersByRack(image metadata.Image, rng *rand.Rand) [][]*metadata.Broker {
 	var brokers []*metadata.Broker
 	for b := range image.Brokers() {
-		if !b.InShutdown && image.AcceptsReplicas(b.Node) {
+		if !b.Stopping() && image.AcceptsReplicas(b.Node) {
 			brokers = append(brokers, b)
 		}
 	}

@@ -224,6 +224,9 @@ func (r *RegisterBroker) ChangedAt() Offset { return r.changedAt }
 // fenced nor in controlled shutdown (KIP-841).
 func (r *RegisterBroker) Active() bool { return !r.Fenced && !r.InShutdown }
 
+// Stopping reports whether the broker's controlled shutdown is in progress.
+func (r *RegisterBroker) Stopping() bool { return r.InShutdown && !r.Fenced }
+
 // NextProducerID returns the lowest producer id that has not been allocated.
 func (m Image) NextProducerID() record.ProducerID { return m.nextProducerID }
 

@@ -56,7 +56,7 @@ type (
 		PeerPort    int32
 		Directory   [16]byte // the id of its data directory; zero if not reported
 		Fenced      bool     // may not lead, and is in no ISR
-		InShutdown  bool     // is in controlled shutdown
+		InShutdown  bool     // is in controlled shutdown or, if fenced, has completed one
 		DiskFull    bool     // has no space for produced records; needs LevelCleanup
 
 		changedAt Offset // see ChangedAt; set by Apply and not encoded

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// watermarkDelay is how long a high watermark waits for an append to travel with.
+	// watermarkDelay is how long a high watermark waits for an append to travel with, once no append is syncing.
 	watermarkDelay = 200 * time.Millisecond
 	// watermarkRetryDelay replaces it after a failed write, as on a full disk.
 	watermarkRetryDelay = time.Second
@@ -42,13 +42,25 @@ func (s *watermarkSaver) beforeAppend(p *local.Partition, now clock.Instant) {
 	}
 }
 
-// takeFor returns the watermarks that a write in a directory can carry.
+// takeFor returns the watermarks that a write in a directory can carry. appendDone must follow the write.
 func (s *watermarkSaver) takeFor(dir job.Dir, w *storage.Write) []storage.Watermark {
 	q := &s.Dirs[dir].Watermarks
 	if q.NeedsSync && w.PageCache {
 		return nil
 	}
+	if !w.PageCache {
+		q.Syncing++
+	}
 	return q.Take()
+}
+
+func (s *watermarkSaver) appendDone(j *job.Append, res *job.Result, now clock.Instant) {
+	if !j.PageCache {
+		s.Dirs[res.Dir].Watermarks.AppendDone(now.Add(watermarkDelay))
+	}
+	if res.Err != nil {
+		s.retry(j.Watermarks, now)
+	}
 }
 
 // retry queues the watermarks of a failed job again.

@@ -171,9 +171,7 @@ func (pw *writer) jobDone(j *job.Append, res *job.Result, at Moment, out *Out) {
 		return
 	}
 	pw.unsynced = nil
-	if res.Err != nil {
-		pw.table.watermarks.retry(j.Watermarks, at.Now)
-	}
+	pw.table.watermarks.appendDone(j, res, at.Now)
 	pw.appendDone(j, res, at, out)
 	pw.unpinRequest(res.Dir, j, out)
 }

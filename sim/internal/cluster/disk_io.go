@@ -205,8 +205,12 @@ func (d *diskIO) runQueue(q *ioQueue) {
 		d.machine.setTimer(wait, timerResumeQueue, q.id())
 		return
 	}
+	syncsBefore := d.machine.cluster.Syncs
 	results, survived := d.runJobs(q.dir, jobs)
 	if survived {
+		if d.machine.cluster.Syncs > syncsBefore {
+			q.syncTime += d.machine.CommitDelay
+		}
 		q.running = true
 		d.scheduleDelivery(q, completion{results: results})
 	}

@@ -70,7 +70,7 @@ type Machine struct {
 	DiskBusyUntil                clock.Instant // jobs that began on a hung disk last until then, although it was healed
 	DiskDelayedUntil             clock.Instant // the end of the last operation that began on a slow or hung disk
 	SendFailedAt                 clock.Instant // when a response's file was unreadable or deleted, which closes the connection
-	CommitDelay                  time.Duration // added to the sync of each commit group
+	CommitDelay                  time.Duration // added to each commit group, and to each other job that syncs
 	TimerDelay                   time.Duration // by which the node is woken late
 	TimersLateUntil              clock.Instant // when TimerDelay ends
 	MinDowntime                  time.Duration // after the next exit

@@ -207,6 +207,9 @@ func (s *server) dispatch(c *serverConn, req broker.Request) {
 		due := clock.Never
 		if f, ok := req.Body.(*kmsg.FetchRequest); ok && s.machine.Serving() {
 			due = s.machine.Now().Add(time.Duration(f.MaxWaitMillis) * time.Millisecond)
+			if c.fromClient && s.machine.cluster.Objects != nil && mayAwaitStore(s.machine.Node.Image(), f) {
+				due = max(due, s.machine.Now().Add(minStoreWait))
+			}
 			if c.fromClient && !s.machine.Node.Leased() { // without a lease it must first confirm that it leads
 				due = max(due, s.machine.Now().Add(partition.DefaultConfig().ConfirmTimeout))
 			}

@@ -33,6 +33,8 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return isCutOff(r.ControllerID()) && r.isHealthy(node) && r.IsFenced(node) && r.Net.DisturbedUntil(r.Controller().Host(), r.Machine(node).Host()) >= r.Kernel.Now()
 	}
 	hasHandedOver := isCutOff(p.Leader) && r.Reached["partition: handover not repeated"] > 0
+	// A restarted leader must assume that it has acknowledged its uncommitted records.
+	hasKeptRecords := isCutOff(p.Leader) && r.Reached["partition: leaderships kept for acknowledged records"] > 0
 	switch {
 	case slices.ContainsFunc(p.Replicas, isUnheard):
 		return unheardBroker
@@ -42,7 +44,7 @@ func (r *run) knownLimit(p *metadata.Partition) StallReason {
 		return uncleanLeader
 	case isCutOff(p.Leader) && r.holdsOnlyCopy(r.Machine(p.Leader)):
 		return keepsRecords
-	case hasHandedOver && len(p.Restarted) > 0:
+	case (hasHandedOver || hasKeptRecords) && len(p.Restarted) > 0:
 		return reelected
 	case hasHandedOver && !r.isBypassed(p.Leader):
 		return noEvidence
@@ -73,6 +75,6 @@ func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
 		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
 		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
 		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
-		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) == 1)
+		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) < len(state.Replicas))
 	})
 }

@@ -50,7 +50,7 @@ const (
 	diverged      StallReason = "a replica keeps committed records that the leader has lost"
 	keepsRecords  StallReason = "self-fencing would discard records that were acknowledged with acks=1, or that an unclean election loses"
 	noEvidence    StallReason = "self-fencing has not helped, and no other partition shows that one would now"
-	reelected     StallReason = "self-fencing elects the same leader, because another eligible replica has restarted"
+	reelected     StallReason = "self-fencing would elect the same leader, because another eligible replica has restarted"
 	unheardBroker StallReason = "the controller is cut from a healthy replica, and takes it for dead"
 	uncleanLeader StallReason = "an unclean election has chosen a replica with broken links, and no other is eligible to take over"
 	unloaded      StallReason = "a coordinator that cannot load has no waiting write that would start self-fencing"

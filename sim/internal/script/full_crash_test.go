@@ -16,8 +16,6 @@ import (
 
 const recoveryWait = 45 * time.Second
 
-func (e *env) isLeaderless() bool { return e.partition().Leader == metadata.NoNode }
-
 func inEachCommitMode(t *testing.T, f func(e *env, mode string)) {
 	for _, mode := range commitModes {
 		t.Run(mode, func(t *testing.T) { mustPlay(t, func(e *env) { f(e, mode) }) })

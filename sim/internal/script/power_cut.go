@@ -37,6 +37,10 @@ func (e *env) reportsDiverged(n node) bool {
 // elected. In every mode the late replica must rejoin if its extra records were never committed. If the leader is an
 // old copy, it must report the committed ones.
 func returnLateAfterPowerCut(e *env) {
+	if e.oneIn(6) {
+		returnLateAfterCleanStop(e)
+		return
+	}
 	const leader, follower = 2, 3
 	e.config.MinISR, e.config.Commit = pick[int64](e.rng, 1, 2), swarm.QuorumByDefault
 	e.config.SessionMillis, e.config.Timing.RecoveryWaitMillis = 1000, 1000
@@ -85,3 +89,31 @@ func (e *env) electAlone(n node) {
 	e.start(n)
 	e.await("the replica that has returned leads", func() bool { return e.partition().Leader == n })
 }
+
+// returnLateAfterCleanStop cuts the power of two replicas with pawl.flush=os, and then stops the third cleanly. The
+// partition must wait for that one, also between its registration and its unfencing.
+func returnLateAfterCleanStop(e *env) {
+	const written, intact = 30, 2
+	e.config.MinISR, e.config.Timing.RecoveryWaitMillis = 2, 1000
+	e.boot(4, 1, metadata.Config{Name: "pawl.flush", Value: "os"})
+	e.Check.AllowUnsyncedAppends(firstPartition)
+	e.create(topic, 1, intact, 3, 4)
+	for range written {
+		e.produce(acksAll, message{})
+	}
+	e.powerOff(3, 4)
+	e.await("the others leave the ISR", func() bool { return len(e.partition().ISR) == 1 })
+	e.stop(intact)
+	e.start(3, 4)
+	hasLeader := func() bool { return !e.isLeaderless() }
+	e.never(15*time.Second, "a crashed replica leads", hasLeader)
+	e.start(intact)
+	e.await("the intact replica registers", func() bool { return len(e.partition().Restarted) > 0 })
+	unblock := e.block(intact, 1)
+	e.never(3*time.Second, "a crashed replica leads", hasLeader)
+	unblock()
+	e.settle()
+	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, written)
+}
+
+func (e *env) isLeaderless() bool { return e.partition().Leader == metadata.NoNode }

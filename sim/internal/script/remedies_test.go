@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
@@ -18,31 +17,6 @@ import (
 )
 
 var commitModes = []string{"isr", "quorum"}
-
-const largeValueBytes = 6000
-
-// dropLargePackets drops them in both directions between a node and some others, until the returned function is called.
-func (e *env) dropLargePackets(n node, others ...node) (heal func()) {
-	for _, other := range others {
-		e.Net.DropLargePackets(e.Machine(n).Host(), e.Machine(other).Host())
-		e.Net.DropLargePackets(e.Machine(other).Host(), e.Machine(n).Host())
-	}
-	return e.Net.Heal
-}
-
-// keepWriting sends a large record with acks=all to the leader twice a second, and returns how often the leader changed.
-func (e *env) keepWriting(d time.Duration) (changes int) {
-	leader := e.partition().Leader
-	for end := e.Kernel.Now().Add(d); e.Kernel.Now() < end; e.RunFor(500 * time.Millisecond) {
-		if current := e.partition().Leader; current != leader && current != metadata.NoNode {
-			leader = current
-			changes++
-		}
-		batch := record.NewBuilder().Append(e.Clocks.Now(), nil, make([]byte, largeValueBytes)).Build(record.Options{})
-		e.conns.SendToNode(int(leader-1), kafka.ProduceRequest(firstPartition, batch, 400*time.Millisecond), func(kmsg.Response, error) {})
-	}
-	return changes
-}
 
 func TestLeaderKeepsAcksOneRecordsWhileNoWriteWaits(t *testing.T) {
 	for _, mode := range commitModes {
@@ -101,33 +75,13 @@ func TestWaitingWriteDoesNotCostAcknowledgedRecords(t *testing.T) {
 	}
 }
 
-func TestLeaderAcknowledgesNothingUncommittedWhileItFencesItself(t *testing.T) {
-	mustPlay(t, func(e *env) {
-		e.config.MinISR = 2
-		e.boot(4, 1)
-		e.create(topic, 1, 2, 3, 4)
-		e.dropLargePackets(2, 3, 4)
-		batch := record.NewBuilder().Append(e.Clocks.Now(), nil, make([]byte, largeValueBytes)).Build(record.Options{})
-		for range 40 {
-			if e.keepWriting(500 * time.Millisecond); e.Machine(2).Node.Table().Unreachable() {
-				break
-			}
-		}
-		req := kafka.ProduceRequest(firstPartition, batch, waitLimit)
-		req.Acks = 1
-		e.request(2, req, kerr.NotLeaderForPartition)
-		e.require(e.partition().Leader == 2, "the write came after the handover")
-		e.await("the followers take over", func() bool { return e.partition().Leader > 2 })
-	})
-}
-
 func TestSoleVoterGoesOnAcceptingAcksOne(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.config.MinISR = 2
 		e.boot(3, 1)
 		e.create(topic, 1, 1, 2, 3)
 		e.dropLargePackets(1, 2, 3)
-		e.keepWriting(10 * time.Second)
+		e.keepWriting(20 * time.Second)
 		e.produce(1, message{})
 	})
 }

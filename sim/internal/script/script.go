@@ -61,6 +61,7 @@ var scripts = []script{
 	{"recovery waits as long as configured", restartBesideDeadVoter},
 	{"a late replica keeps exactly its committed records", returnLateAfterPowerCut},
 	{"a broker is alive while its metadata moves", withholdMetadata},
+	{"a leader keeps its acknowledged records beside broken links", cutLeaderFromFollowers},
 }
 
 // ended is the panic that leaves a script after a violation.

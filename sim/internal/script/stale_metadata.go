@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
@@ -17,6 +18,10 @@ func withholdMetadata(e *env) {
 		session                = 3 * time.Second
 		controllerNode, broker = 1, 2
 	)
+	if e.oneIn(3) {
+		fillDiskOfBroker(e)
+		return
+	}
 	e.config.SessionMillis, e.config.Cleanup.ChunkBytes, e.snapshotEntries = session.Milliseconds(), 256, 200
 	e.boot(2, 1)
 	isFenced := func() bool {
@@ -51,5 +56,30 @@ func withholdMetadata(e *env) {
 	})
 	e.require(took > session, "the snapshot took only %v", took)
 	e.Net.Heal()
+	e.settle()
+}
+
+// fillDiskOfBroker leaves a leader no space for metadata. Fencing it helps only if its partition has another replica.
+func fillDiskOfBroker(e *env) {
+	const session, full = 3 * time.Second, 2
+	replicas := pick(e.rng, []node{full}, []node{full, 3})
+	e.config.SessionMillis, e.config.MinISR, e.config.Cleanup.ReserveBytes = session.Milliseconds(), 2, 256<<10
+	e.boot(3, 1)
+	e.create(topic, 1, replicas...)
+	e.produce(acksAll, message{})
+	disk := e.Machine(full).Disk
+	disk.SetCapacity(disk.Used())
+	registration := func() *metadata.Broker {
+		b, _ := e.image().Broker(full)
+		return b
+	}
+	e.await("the disk is reported as full", func() bool { return registration().DiskFull })
+	for i := range 8 {
+		e.request(1, creation(fmt.Sprint(topic, i), 40, 1))
+	}
+	e.RunFor(3 * session)
+	e.require(e.Machine(full).Node.Image().Offset() < e.image().Offset(), "the full broker still stores metadata")
+	e.requireEqual("whether the full broker is fenced", registration().Fenced, len(replicas) > 1)
+	disk.SetCapacity(-1)
 	e.settle()
 }

@@ -48,14 +48,15 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 	return e, true
 }
 
-// awaitsAbsentELR reports whether no eligible replica is up. The candidates are then the replicas that have left the ELR by
+// awaitsAbsentELR reports whether no eligible replica is up, or known to have kept its unsynced records: it has completed a
+// controlled shutdown, or has restarted and is still eligible. The candidates are then the replicas that have left the ELR by
 // crashing with pawl.flush=os. Under quorum commit they stay in the ELR.
 func awaitsAbsentELR(image metadata.Image, p *metadata.Partition) bool {
-	isUp := func(n metadata.NodeID) bool {
+	isIntact := func(n metadata.NodeID) bool {
 		b, ok := image.Broker(n)
-		return ok && b.Active()
+		return ok && (b.Active() || b.InShutdown && b.Fenced || slices.Contains(p.Restarted, n))
 	}
-	return !p.Quorum.Active() && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, isUp)
+	return !p.Quorum.Active() && len(p.ISR) == 0 && !slices.ContainsFunc(p.ELR, isIntact)
 }
 
 // formerMembers returns the reports of the last known ELR, without the logs that may precede a recovery of the quorum. That puts

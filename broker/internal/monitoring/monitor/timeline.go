@@ -150,7 +150,7 @@ func describeNodeChange(before, after metadata.Image, node metadata.NodeID) stri
 		return "was fenced"
 	case !b.Fenced && old.Fenced:
 		return "was unfenced"
-	case b.InShutdown && !old.InShutdown:
+	case b.Stopping() && !old.Stopping():
 		return "is shutting down"
 	}
 	return ""

@@ -13,6 +13,8 @@ type WatermarkQueue struct {
 	NeedsSync bool
 	// Saving is true while a job.SaveWatermarks is outstanding, so that a slow disk has only one.
 	Saving bool
+	// Syncing counts the directory's outstanding synced appends. A job behind one would delay the next.
+	Syncing int
 
 	partitions []*Partition // each has WatermarkQueued; some may have been dropped
 	dueAt      clock.Instant
@@ -33,10 +35,16 @@ func (c *Catalog) QueueWatermark(p *Partition, dueAt clock.Instant) {
 
 // DueAt returns when the queue needs a job of its own, or clock.Never.
 func (q *WatermarkQueue) DueAt() clock.Instant {
-	if len(q.partitions) == 0 || q.Saving {
+	if len(q.partitions) == 0 || q.Saving || q.Syncing > 0 {
 		return clock.Never
 	}
 	return q.dueAt
+}
+
+// AppendDone ends a synced append, and gives the next one until dueAt to carry the queue.
+func (q *WatermarkQueue) AppendDone(dueAt clock.Instant) {
+	q.Syncing--
+	q.dueAt = max(q.dueAt, dueAt)
 }
 
 // Take empties the queue, and returns the present high watermarks of its open partitions.

@@ -25,6 +25,7 @@ var additional = []string{
 	"five-isr/kill/all/2s/voter-lost", "five-quorum/kill/all/2s/voter-lost",
 	"five-isr/cut/controller/lasting/from-brokers", "dedicated-quorum/cut/controller/lasting/from-brokers",
 	"three-isr/isolate/controller+voter/50s/on-return",
+	"three-isr/drop-large/controller/lasting/acks-all", "three-isr/drop-large/voter/lasting/acks-all",
 }
 
 // Select returns the single faults of some layouts and, with pairs, incidents that have every pair of the choices.
@@ -94,7 +95,7 @@ func product(layouts []*Layout) (all []Incident) {
 
 // pairs returns each pair of the incident's choices.
 func (in Incident) pairs() (pairs [][2]any) {
-	if in.variant == voterLost || in.variant == fromBrokers || in.variant == onReturn { // each has only one combination
+	if in.variant == voterLost || in.variant == fromBrokers || in.variant == onReturn || in.variant == acksAll { // each has only one combination
 		return nil
 	}
 	shape, commit, _ := strings.Cut(in.layout.name, "-")

@@ -38,6 +38,7 @@ const (
 	afterLoss   variant = "after-loss"   // the last fails first and never returns, and then the others fail
 	voterLost   variant = "voter-lost"   // all nodes crash, and a voter that has replicas never returns
 	acksOne     variant = "acks-1"       // no client waits for replication, so no leader has a reason to hand over
+	acksAll     variant = "acks-all"     // no client uses acks=1, so no acknowledged record keeps a leader from handing over
 	fromBrokers variant = "from-brokers" // the controller loses its links to the brokers that do not vote
 	onReturn    variant = "on-return"    // the last fails, and the first is killed for good as the last returns
 
@@ -55,7 +56,7 @@ var (
 	lengths = []time.Duration{
 		lasting, 100 * time.Millisecond, 800 * time.Millisecond, 2 * time.Second, 8 * time.Second, 12 * time.Second, 42 * time.Second, 50 * time.Second,
 	}
-	variants = []variant{together, inTurn, oneLost, afterLoss, voterLost, acksOne, fromBrokers, onReturn}
+	variants = []variant{together, inTurn, oneLost, afterLoss, voterLost, acksOne, fromBrokers, onReturn, acksAll}
 )
 
 // Name returns the stable name, such as three-isr/kill/all/2s/one-lost.
@@ -82,6 +83,8 @@ func (in Incident) valid() bool {
 	case in.variant == fromBrokers:
 		cutsController := in.fault == scenariofile.Cut && in.length == lasting && slices.Equal(in.victims.nodes, []int{0})
 		return cutsController && len(in.layout.nonVoters()) > 1
+	case in.variant == acksAll:
+		return in.fault == scenariofile.DropLarge && in.victims.scope == oneNode && in.length == lasting && !in.layout.isUsers()
 	case in.variant == onReturn:
 		return in.fault == scenariofile.Isolate && in.victims.scope == twoNodes && in.length == slices.Max(lengths)
 	case in.fault.OnLinks():
@@ -161,10 +164,12 @@ func (in Incident) Scenario() string {
 	}
 	if in.variant == acksOne {
 		clients = fmt.Sprintf("rate: %d, idle-groups: 30", max(1, 50/s.Partitions()))
+	}
+	if acks, ok := map[variant]string{acksOne: "1", acksAll: "all"}[in.variant]; ok {
 		s.Topics = slices.Clone(s.Topics)
 		for i, t := range s.Topics {
 			others := slices.DeleteFunc(slices.Clone(t.Settings), func(s scenariofile.Setting) bool { return s.Name == scenariofile.Acks })
-			s.Topics[i].Settings = append(others, scenariofile.Setting{Name: scenariofile.Acks, Value: "1"})
+			s.Topics[i].Settings = append(others, scenariofile.Setting{Name: scenariofile.Acks, Value: acks})
 		}
 	}
 	recordBytes := 100
