@@ -297,7 +297,7 @@ func TestOutageKeepsLocalRecordsUntilTheyExpire(t *testing.T) {
 	h.enqueue(slices.Repeat([]int{1}, 30)...)
 	h.advance(5 * time.Second)
 	h.wantRecords(30, 30)
-	if p := h.fetch("t", 0, 0); p.ErrorCode != 0 || len(p.RecordBatches) > 0 || p.HighWatermark != 60 {
+	if p := h.fetch("t", 0, 0); p.ErrorCode != kerr.NotLeaderForPartition.Code || p.HighWatermark != 60 {
 		t.Errorf("remote fetch: %+v", p)
 	}
 	h.wantCode(h.listOffset("t", 0, 0).ErrorCode, kerr.RequestTimedOut)

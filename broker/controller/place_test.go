@@ -49,7 +49,7 @@ func checkPlaced(t interface{ Fatalf(string, ...any) }, m metadata.Image, placed
 	size := map[string]int{} // brokers of each rack
 	leads := map[metadata.NodeID]int{}
 	for b := range m.Brokers() {
-		if !b.InShutdown {
+		if !b.Stopping() {
 			size[b.Rack]++
 		}
 		if b.Active() {
@@ -60,7 +60,7 @@ func checkPlaced(t interface{ Fatalf(string, ...any) }, m metadata.Image, placed
 		used := map[string]int{}
 		for j, n := range list {
 			b, ok := m.Broker(n)
-			if !ok || b.InShutdown || slices.Contains(list[:j], n) || j == 0 && b.Fenced {
+			if !ok || b.Stopping() || slices.Contains(list[:j], n) || j == 0 && b.Fenced {
 				t.Fatalf("partition %d: %v", i, list)
 			}
 			used[b.Rack]++
@@ -92,7 +92,7 @@ func TestPlacedPartitionsAreSpread(t *testing.T) {
 		partitions, replicas := rapid.IntRange(1, 40).Draw(t, "partitions"), rapid.IntRange(1, 9).Draw(t, "replicas")
 		usable, unfenced := 0, 0
 		for b := range m.Brokers() {
-			if !b.InShutdown {
+			if !b.Stopping() {
 				usable++
 				if !b.Fenced {
 					unfenced++

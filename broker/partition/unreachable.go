@@ -84,7 +84,7 @@ func (r *reachability) review(now clock.Instant, out *Out) {
 	case repeats && !r.mayRetry(now):
 		assert.Reached("partition: handover not repeated")
 		r.warn("nothing has committed since it last fenced itself", out)
-	case slices.ContainsFunc(r.SortedPartitions(), successorMayLackRecords):
+	case slices.ContainsFunc(r.SortedPartitions(), r.successorMayLackRecords):
 		assert.Reached("partition: leaderships kept for acknowledged records")
 		r.warn("self-fencing would discard acknowledged records", out)
 	default:
@@ -133,15 +133,26 @@ func (r *reachability) stalledBefore(p *local.Partition) bool {
 	return ok && p.Replica.Epoch() > s.leaderEpoch && p.Replica.HighWatermark() <= s.highWatermark
 }
 
-// successorMayLackRecords reports whether this broker leads p, and has acknowledged a record that the next leader may lack.
-// An unclean election can choose any follower, since the eligible ones may be fencing themselves too.
-func successorMayLackRecords(p *local.Partition) bool {
-	lacks := false
-	p.Replica.EachFollower(func(f replica.FollowerStatus) {
-		lacksCommitted := p.Topic.Config.UncleanLeaderAllowed && !f.MayLead && max(f.Durable, 0) < p.Replica.HighWatermark()
-		lacks = lacks || lacksCommitted || p.Replica.HasUncommittedAcks()
-	})
-	return lacks
+// successorMayLackRecords reports whether fencing this broker could give p a leader that lacks an acknowledged record.
+func (r *reachability) successorMayLackRecords(p *local.Partition) bool {
+	if p.Replica.HasFollowers() && p.Replica.HasUncommittedAcks() {
+		return true
+	}
+	state, ok := r.Image.Partition(p.Topic.ID, p.Index)
+	if !ok || !p.Topic.Config.UncleanLeaderAllowed {
+		return false
+	}
+	// An unclean election follows if no eligible replica is left. The leader counts on its eligible followers to stay, so
+	// those do not fence themselves while another replica lags.
+	eligible := slices.Concat(state.ISR, state.ELR)
+	if len(eligible) == len(state.Replicas) || !slices.Contains(eligible, r.Node.Self) {
+		return false
+	}
+	canSucceed := func(node metadata.NodeID) bool {
+		b := r.Broker(node)
+		return node != r.Node.Self && b != nil && b.Active
+	}
+	return state.Leader != r.Node.Self || !slices.ContainsFunc(eligible, canSucceed)
 }
 
 // checkAcksOne returns an error if a write to p must not be acknowledged before its commit, because this broker may be

@@ -24,6 +24,9 @@ func Limits() map[StallReason]string {
 // Limit returns the name of the known limit that explains the stall, or "".
 func (s Stall) Limit() string { return Limits()[s.Reason] }
 
+// KeepsRecords reports whether the stall is the price of not discarding acknowledged records.
+func (s Stall) KeepsRecords() bool { return s.Reason == keepsRecords }
+
 // knownLimit recognizes the cases of docs/known-issues.md in which enough healthy nodes do not resume.
 func (r *run) knownLimit(p *metadata.Partition) StallReason {
 	isCutOff := func(node metadata.NodeID) bool {
@@ -69,12 +72,14 @@ func (r *run) isBypassed(node metadata.NodeID) bool {
 	})
 }
 
-// holdsOnlyCopy reports whether a node leads a partition with acknowledged records that its successor would lack.
+// holdsOnlyCopy reports whether fencing a node could elect a replica that lacks acknowledged records.
 func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
 	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
 		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
 		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
 		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
-		return status.Leads && (hasUncommitted || p.Unclean && len(state.ISR)+len(state.ELR) < len(state.Replicas))
+		eligible := slices.Concat(state.ISR, state.ELR)
+		risksUnclean := p.Unclean && len(eligible) < len(state.Replicas) && slices.Contains(eligible, m.NodeID())
+		return status.Leads && hasUncommitted || risksUnclean
 	})
 }

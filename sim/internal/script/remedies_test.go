@@ -75,6 +75,22 @@ func TestWaitingWriteDoesNotCostAcknowledgedRecords(t *testing.T) {
 	}
 }
 
+func TestSelfFencingCausesNoUncleanElection(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.MinISR = 2
+		e.boot(5, 1)
+		e.create(topic, 1, 2, 3, 4)
+		e.create("unclean", 1, 2, 5)
+		e.request(1, kafka.SetConfigRequest(kmsg.ConfigResourceTypeTopic, "unclean", "unclean.leader.election.enable", "true"))
+		e.kill(5)
+		e.settle()
+		e.dropLargePackets(2, 3, 4)
+		e.requireEqual("the changes of leader beside a lagging replica", e.keepWriting(20*time.Second), 0)
+		e.start(5)
+		e.requireEqual("the changes of leader once it has caught up", e.keepWriting(20*time.Second), 1)
+	})
+}
+
 func TestSoleVoterGoesOnAcceptingAcksOne(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.config.MinISR = 2

@@ -129,3 +129,14 @@ func TestStallingLoopExplainsWaitingWritesAndFencing(t *testing.T) {
 	c.fence(1, true)
 	c.expectCause(health.NodeFenced, want)
 }
+
+func TestEveryBrokenLinkOfAPartitionIsNamed(t *testing.T) {
+	c := newCluster(t, 1)
+	c.setISR(3)
+	for _, follower := range []metadata.NodeID{1, 2} {
+		c.tell(c.nodes[follower], health.HostReport{PeerFailures: []health.PeerFailure{{Node: 3, Established: true}}})
+	}
+	c.expect(5 * time.Second)
+	c.expectCause(health.UnderReplicated, "from node 1 to node 3")
+	c.expectCause(health.UnderReplicated, "from node 2 to node 3")
+}

@@ -25,6 +25,17 @@ func (r Result) lastingHarms() lastingHarms {
 	return lastingHarms{losing, min(len(r.Outcome.OperatorSteps), 1), len(r.Outcome.Stalls)}
 }
 
+// harmsBeside omits the stops by which r keeps acknowledged records, if the baseline has lost more records instead.
+func (r Result) harmsBeside(baseline Result) lastingHarms {
+	h := r.lastingHarms()
+	for _, s := range r.Outcome.Stalls {
+		if s.KeepsRecords() && r.Figures[lost] < baseline.Figures[lost] {
+			h[len(h)-1]--
+		}
+	}
+	return h
+}
+
 // beyond describes the harms of which h has more than the baseline.
 func (h lastingHarms) beyond(baseline lastingHarms) (worse []string) {
 	for i, name := range harmNames {
@@ -43,7 +54,7 @@ func pairSequence(first Result, run, runBaseline func(seed uint64) Result) Resul
 		return first
 	}
 	first.Paired, first.baseline = true, baseline.Figures
-	least, worst := first.lastingHarms(), baseline.lastingHarms()
+	least, worst := first.harmsBeside(baseline), baseline.lastingHarms()
 	for n := uint64(1); n < sampledSeeds && least.beyond(worst) != nil; n++ {
 		if next := runBaseline(first.Seed + n); next.Figures != nil {
 			for i, count := range next.lastingHarms() {
@@ -55,7 +66,7 @@ func pairSequence(first Result, run, runBaseline func(seed uint64) Result) Resul
 		if next := run(first.Seed + n); next.Failed() {
 			return next
 		} else if next.Figures != nil {
-			for i, count := range next.lastingHarms() {
+			for i, count := range next.harmsBeside(baseline) {
 				least[i] = min(least[i], count)
 			}
 		}

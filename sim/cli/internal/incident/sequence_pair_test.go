@@ -25,14 +25,28 @@ var (
 	unharmed = stoppedFor(5 * time.Second)
 	repaired = &measure.Outcome{OperatorSteps: make([]cluster.OperatorStep, 1)}
 	excused  = &measure.Outcome{Stalls: []measure.Stall{{Reason: "too few replicas"}}}
+	keeping  = &measure.Outcome{Stalls: []measure.Stall{{Reason: reasonOfLimit("acks-1")}}}
 	stalled  = &measure.Outcome{Stalls: []measure.Stall{{}}}
 )
+
+func reasonOfLimit(name string) (reason measure.StallReason) {
+	for r, n := range measure.Limits() {
+		if n == name {
+			reason = r
+		}
+	}
+	return reason
+}
 
 // build returns runs that have these outcomes with the seeds from 0, and then repeat the last. Nil ends a run early.
 func build(outcomes ...*measure.Outcome) func(uint64) Result {
 	return func(seed uint64) Result {
 		if o := outcomes[min(int(seed), len(outcomes)-1)]; o != nil {
-			return Sequence(1).NewResult(seed, sim.OK, "", &sim.Measurements{Scenario: o})
+			m := &sim.Measurements{Scenario: o}
+			for _, p := range o.Partitions {
+				m.Lost += p.Lost
+			}
+			return Sequence(1).NewResult(seed, sim.OK, "", m)
 		}
 		return Sequence(1).NewResult(seed, sim.OK, "", nil)
 	}
@@ -50,6 +64,9 @@ func TestOnlyALastingHarmMakesASequenceWorse(t *testing.T) {
 		"an operator":                  {build(repaired), build(unharmed), knownissue.Worse},
 		"a stop, even an excused one":  {build(excused), build(unharmed), knownissue.Worse},
 		"one harm instead of another":  {build(losing(-1)), build(excused), knownissue.Worse},
+		"a stop that keeps records":    {build(keeping), build(losing(1)), knownissue.Passes},
+		"a stop that saves nothing":    {build(keeping), build(unharmed), knownissue.Worse},
+		"another stop beside a loss":   {build(excused), build(losing(1)), knownissue.Worse},
 		"an unlucky seed":              {build(excused, excused, unharmed), build(unharmed), knownissue.Passes},
 		"lucky seeds of the baseline":  {build(excused), build(unharmed, nil, unharmed, unharmed, excused), knownissue.Passes},
 		"a repetition that ends early": {build(excused, nil), build(unharmed, nil), knownissue.Worse},
