@@ -82,6 +82,7 @@ func TestSelfFencingCausesNoUncleanElection(t *testing.T) {
 		e.create(topic, 1, 2, 3, 4)
 		e.create("unclean", 1, 2, 5)
 		e.request(1, kafka.SetConfigRequest(kmsg.ConfigResourceTypeTopic, "unclean", "unclean.leader.election.enable", "true"))
+		e.request(1, kafka.SetConfigRequest(kmsg.ConfigResourceTypeTopic, "unclean", "min.insync.replicas", "1"))
 		e.kill(5)
 		e.settle()
 		e.dropLargePackets(2, 3, 4)

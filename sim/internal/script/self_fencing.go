@@ -32,7 +32,7 @@ func cutLeaderFromFollowers(e *env) {
 		e.require(e.Kernel.Now().Sub(began) < maxOutage, "the leader does not fence itself")
 	}
 	e.produce(1, message{valueBytes: largeValueBytes}, kerr.NotLeaderForPartition)
-	e.await("a follower takes over", func() bool { return e.partition().Leader > leader })
+	e.await("a follower takes over", func() bool { return e.replica(3).Leads || e.replica(4).Leads })
 	e.produce(1, message{})
 }
 

@@ -64,7 +64,7 @@ func TestOnlyALastingHarmMakesASequenceWorse(t *testing.T) {
 		"an operator":                  {build(repaired), build(unharmed), knownissue.Worse},
 		"a stop, even an excused one":  {build(excused), build(unharmed), knownissue.Worse},
 		"one harm instead of another":  {build(losing(-1)), build(excused), knownissue.Worse},
-		"a stop that keeps records":    {build(keeping), build(losing(1)), knownissue.Passes},
+		"a stop that keeps records":    {build(keeping), build(losing(1)), knownissue.Limit},
 		"a stop that saves nothing":    {build(keeping), build(unharmed), knownissue.Worse},
 		"another stop beside a loss":   {build(excused), build(losing(1)), knownissue.Worse},
 		"an unlucky seed":              {build(excused, excused, unharmed), build(unharmed), knownissue.Passes},
