@@ -741,3 +741,34 @@ func TestNewClusterAdvertisesEveryAPIToAWaitingClient(t *testing.T) {
 		}
 	}
 }
+
+func TestPinnedNodeKeepsTheFeatureLevel(t *testing.T) {
+	const delay = 5 * time.Second
+	previous, pinned := metadata.NewestLevel-1, metadata.NodeID(3)
+	w := newTestCluster(t, 3, 3, func(cfg *broker.Config) {
+		cfg.UpgradeDelay = delay
+		if cfg.ID == pinned {
+			var err error
+			if cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: metadata.PinConfig, Value: fmt.Sprint(previous)}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	w.ready()
+	level := func() metadata.FeatureLevel { return w.nodes[1].node.Image().FeatureLevel() }
+	end := w.now.Add(3 * delay)
+	w.until("the delay has passed", func() bool { return w.now > end })
+	if level() != previous {
+		t.Fatalf("the level is %d beside a pin at %d", level(), previous)
+	}
+	pinned = metadata.NoNode
+	w.nodes[3].kill()
+	w.nodes[3].start()
+	w.until("the level rises", func() bool { return level() == metadata.NewestLevel })
+}
+
+func TestSingleNodeRaisesItsFeatureLevel(t *testing.T) {
+	w := newTestCluster(t, 1, 1, func(cfg *broker.Config) { cfg.BootstrapLevel, cfg.UpgradeDelay = metadata.NewestLevel-1, 5*time.Second })
+	w.ready()
+	w.until("the level rises", func() bool { return w.nodes[1].node.Image().FeatureLevel() == metadata.NewestLevel })
+}

@@ -86,6 +86,9 @@ type Config struct {
 	// support it. It should be the same on all voters. Zero means
 	// metadata.NewestLevel.
 	BootstrapLevel metadata.FeatureLevel
+	// UpgradeDelay is how long all nodes must have supported a higher level before this node, as the active
+	// controller, raises it. Zero means a day.
+	UpgradeDelay time.Duration `json:",omitempty"`
 	// BootstrapUsers are created by this node as the active controller, if the cluster has never
 	// had a SCRAM credential.
 	BootstrapUsers []metadata.SCRAMCredential
@@ -199,7 +202,10 @@ func (c Config) logDirs() string {
 	return strings.Join(paths, ",")
 }
 
-func (c Config) maxLevel() metadata.FeatureLevel { return cmp.Or(c.MaxLevel, metadata.NewestLevel) }
+// maxLevel is the highest feature level that this node accepts. To the others, a pinned node looks like an older release.
+func (c Config) maxLevel() metadata.FeatureLevel {
+	return min(cmp.Or(c.MaxLevel, metadata.NewestLevel), metadata.FeatureLevel(c.Broker.Int(metadata.PinConfig)))
+}
 
 // controllerConfig returns the configuration of the metadata log and the controller runtime.
 func (c Config) controllerConfig() office.Config {
@@ -207,7 +213,8 @@ func (c Config) controllerConfig() office.Config {
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
 		Controllers:  c.Controllers,
 		VoterTimeout: 5 * time.Second, PlanSliceSteps: max(c.PlanSliceSteps, 0),
-		MaxLevel: c.MaxLevel, BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
+		MaxLevel: c.maxLevel(), BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
+		UpgradeDelay: cmp.Or(c.UpgradeDelay, 24*time.Hour),
 	}
 	cfg.Controller.Node = c.ID
 	cfg.Controller.ClusterID = c.ClusterID

@@ -95,7 +95,7 @@ func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 		case n.MaxLevel == 0:
 			blockers = append(blockers, fmt.Sprintf("node %d is not sending heartbeats (start it, or remove it from the cluster)", n.Node))
 		case n.MaxLevel < level:
-			blockers = append(blockers, fmt.Sprintf("node %d supports at most level %d (restart it with a newer release)", n.Node, n.MaxLevel))
+			blockers = append(blockers, fmt.Sprintf("node %d supports at most level %d (restart it with a newer release, or without "+metadata.PinConfig+")", n.Node, n.MaxLevel))
 		}
 	}
 	if len(blockers) == 0 {

@@ -664,8 +664,8 @@ func (m *Member) handleRegistrationResponse(resp *kmsg.BrokerRegistrationRespons
 	case wire.Code(metadata.ErrInconsistentClusterID):
 		out.Err = fmt.Errorf("%w: this node's cluster id is %s", ErrOtherCluster, m.cfg.ClusterID)
 	case wire.Code(metadata.ErrUnsupportedLevel):
-		out.Err = fmt.Errorf("%w: the cluster's %s is above %d, the highest that this node supports; run a newer release of pawl on it",
-			metadata.ErrUnsupportedLevel, metadata.FeatureName, max(m.cfg.MaxLevel, metadata.LevelBase))
+		out.Err = fmt.Errorf("%w: the cluster's %s is above %d, the highest that this node supports; run a newer release of pawl on it, or remove its %s",
+			metadata.ErrUnsupportedLevel, metadata.FeatureName, max(m.cfg.MaxLevel, metadata.LevelBase), metadata.PinConfig)
 	case wire.Code(metadata.ErrDuplicateBroker):
 		m.warnOnce("duplicate broker registration; waiting for the other process with this node id to stop", out)
 	default:

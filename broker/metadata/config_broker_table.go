@@ -291,6 +291,8 @@ var effectiveBrokerConfigs = []*ConfigDef{
 		Level: LevelClusterDefaults, Doc: "Lowest replication factor that a topic may be given."},
 	{Name: TrashRetentionConfig, Type: LongConfig, Default: "0", Check: between(0, 365*24*millisPerHour), Level: LevelSafeguards, agreement: agreement{sharedAlways, longerLimit, ""},
 		Doc: "How long a deleted topic can be undeleted and a lowered retention waits, in milliseconds, up to a year. 0 turns the trash off. If the nodes' static values differ, the longest applies. A change affects only later deletions."},
+	{Name: PinConfig, Type: ShortConfig, Default: "32767", Check: atLeast(1), ReadOnly: true,
+		Doc: "Highest feature level that this node accepts. While any node is pinned to the cluster's level, the level rises neither by itself nor by pawl cluster upgrade, so a rollback stays possible."},
 	{Name: "process.roles", Type: ListConfig, ReadOnly: true,
 		Doc: "With controller, the node holds no replicas; with broker, it never votes. By default it may do both."},
 	{Name: "producer.id.expiration.check.interval.ms", Type: IntConfig, Default: "600000", Check: atLeast(1), ReadOnly: true,

@@ -1,7 +1,7 @@
 package office
 
 // This file raises the cluster's feature level, which selects the formats and behavior that nodes may use. That happens
-// for an UpdateFeatures request, and when a new cluster forms. Every node must support the new level.
+// for an UpdateFeatures request, when a new cluster forms, and in automatic_upgrade.go. Every node must support the new level.
 
 import (
 	"cmp"

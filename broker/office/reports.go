@@ -41,10 +41,11 @@ type brokerReports struct {
 	byNode          map[metadata.NodeID]brokerReport
 	activeSince     clock.Instant
 	lastTwoClocksAt clock.Instant // when two clocks were last known, or activeSince
+	upgrade         automaticUpgrade
 }
 
 func newReports(now clock.Instant) brokerReports {
-	return brokerReports{byNode: make(map[metadata.NodeID]brokerReport), activeSince: now, lastTwoClocksAt: now}
+	return brokerReports{byNode: make(map[metadata.NodeID]brokerReport), activeSince: now, lastTwoClocksAt: now, upgrade: automaticUpgrade{checkAt: now}}
 }
 
 // observe records a registration or heartbeat, given the controller's response.
@@ -59,6 +60,7 @@ func (rs *brokerReports) observe(req kmsg.Request, resp kmsg.Response, now clock
 			return false
 		}
 		rs.byNode[node] = brokerReport{receivedAt: now, maxLevel: wire.SupportedLevel(req)}
+		rs.upgrade.observe(wire.SupportedLevel(req))
 		return true
 	case *kmsg.BrokerHeartbeatRequest:
 		if resp.(*kmsg.BrokerHeartbeatResponse).ErrorCode != 0 {
@@ -72,6 +74,7 @@ func (rs *brokerReports) observe(req kmsg.Request, resp kmsg.Response, now clock
 			r.wall, r.hasWall = record.Timestamp(wall), true
 		}
 		rs.byNode[metadata.NodeID(req.BrokerID)] = r
+		rs.upgrade.observe(r.maxLevel)
 		return true
 	}
 	return false

@@ -43,7 +43,8 @@ func upgradeCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "upgrade", Short: "Raise the cluster's feature level after a rolling upgrade", Args: cli.Positional(),
 		Long: `Raise the cluster's feature level to the newest that this program supports. Every node must be running
-and support it. This cannot be undone: afterwards no node can return to an older release.
+and support it. This cannot be undone: afterwards no node can return to an older release. The cluster does it by
+itself once all nodes have run the new release for a day, unless pawl.version.max is set.
 
 Level 2 starts retention and compaction, which delete records. --dry-run lists the affected partitions
 and changes nothing. Exits with 1 if a node blocks the upgrade.`,
@@ -93,7 +94,7 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 		case b.fenced:
 			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d is down (start it, or remove it with pawl cluster unregister)", b.id)})
 		case responded && level < r.To:
-			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release)", b.id, level)})
+			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release, or without "+metadata.PinConfig+")", b.id, level)})
 		}
 	}
 	if len(r.Blockers) == 0 {

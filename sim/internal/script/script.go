@@ -62,6 +62,7 @@ var scripts = []script{
 	{"a late replica keeps exactly its committed records", returnLateAfterPowerCut},
 	{"a broker is alive while its metadata moves", withholdMetadata},
 	{"a leader keeps its acknowledged records beside broken links", cutLeaderFromFollowers},
+	{"the feature level rises by itself only after its delay", upgradeWithoutOperator},
 }
 
 // ended is the panic that leaves a script after a violation.
