@@ -31,6 +31,7 @@ func (d *draft) withRemoteTopic(records []metadata.Record, t *metadata.Topic, ta
 		return nil, fmt.Errorf("%w: this cluster has, or has deleted, the topic with id %s", metadata.ErrInvalidRequest, t.ID)
 	}
 	records[0].(*metadata.AddTopic).ID = t.ID
+	records = append(records, d.restoreHold(t)...)
 	for i, partition := range remote.Partitions {
 		log, err := remote.RemoteLog(i)
 		mayOverflow := max(int32(partition.LeaderEpoch), partition.Generation) > math.MaxInt32-1<<20 || log.End() > 1<<62

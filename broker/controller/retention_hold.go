@@ -6,6 +6,7 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,8 +72,16 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	defaults, defaultsNow := rc.brokerDefaults(d.image), rc.brokersNow || rc.onlyNodesNowHaveDefaults(d.image)
 	defaultsChanged := slices.ContainsFunc(defaults, brokerDefaults.changeRetention)
 	var holds, releases []metadata.Record
+	for _, name := range slices.Sorted(maps.Keys(rc.topics)) {
+		if t, ok := d.image.Topic(name); ok && rc.endsRestore(t) {
+			holds = append(holds, d.restoreHold(t)...)
+		}
+	}
 	for t := range topics {
 		now, altered := rc.topics[t.Name]
+		if altered && rc.endsRestore(t) {
+			continue
+		}
 		if !altered && !defaultsChanged && !rc.brokersNow && len(rc.nodesNow) == 0 || metadata.IsInternal(t.Name) {
 			continue
 		}
@@ -116,6 +125,12 @@ func (rc *retentionChange) result(d *draft, resp kmsg.Response) Result {
 	}
 	return Result{Records: all, Response: resp,
 		batches: slices.Concat(splitIntoBatches(d.cfg, holds), Result{Records: d.records}.Batches(), splitIntoBatches(d.cfg, releases))}
+}
+
+// endsRestore reports whether the request ends the restore of an altered topic, and does not ask for its retention now.
+func (rc *retentionChange) endsRestore(t *metadata.Topic) bool {
+	old, _ := rc.before.TopicByID(t.ID)
+	return old.Restoring() && !t.Restoring() && !rc.topics[t.Name]
 }
 
 // onlyNodesNowHaveDefaults reports whether there are dynamic retention defaults, and all are to apply now. A hold does

@@ -94,6 +94,16 @@ func OriginalName(name string) string {
 // TrashRecord returns the record that replaces t.Trash.
 func (t *Topic) TrashRecord(trash Trash) *SetTrash { return &SetTrash{t.ID, t.OriginalName(), trash} }
 
+// SuspendRetention returns the record that keeps all of t's records for at least millis, whatever its settings. One
+// command releases all topics that are held in this way.
+func (t *Topic) SuspendRetention(millis int64) *SetTrash {
+	trash := t.Trash
+	trash.Inherited = trash.Inherited || trash.Held == Retention{}
+	trash.Held = Retention{Millis: -1, Bytes: -1}
+	trash.Since, trash.KeepMillis = 0, max(trash.KeepMillis, millis)
+	return t.TrashRecord(trash)
+}
+
 // LiveTopicByID is TopicByID without the topics in the trash.
 func (m Image) LiveTopicByID(id TopicID) (*Topic, bool) {
 	if t, ok := m.TopicByID(id); ok && !t.InTrash() {

@@ -71,8 +71,9 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 		records = append(records, storeclaim.Lineage{}.Record())
 	}
 	for t := range image.AllTopics() {
+		// The operator needs time to repeat what the lost voters may have committed: a longer retention, or an undelete.
 		if d.HoldsRetention() && !metadata.IsInternal(t.Name) {
-			records = append(records, holdRetention(t))
+			records = append(records, t.SuspendRetention(holdMillis))
 		}
 		for p := range image.Partitions(t.ID) {
 			leaderEpoch := advanceCounter(int64(p.LeaderEpoch), generation, 1)
@@ -92,16 +93,6 @@ func (d *Directory) recoveredImage(generation uint32) (metadata.Image, error) {
 
 // HoldsRetention reports whether Recover suspends retention and the expiry of the trash for a day.
 func (d *Directory) HoldsRetention() bool { return d.Image.FeatureLevel() >= metadata.LevelSafeguards }
-
-// holdRetention gives the operator time to repeat what the lost voters may have committed: a longer retention, or an
-// undelete. It ignores the topic's settings, since the brokers' static defaults are unknown here.
-func holdRetention(t *metadata.Topic) metadata.Record {
-	trash := t.Trash
-	trash.Inherited = trash.Inherited || trash.Held == metadata.Retention{} // so that one command releases all topics
-	trash.Held = metadata.Retention{Millis: -1, Bytes: -1}
-	trash.Since, trash.KeepMillis = 0, max(trash.KeepMillis, holdMillis)
-	return t.TrashRecord(trash)
-}
 
 // preferOwnReplica makes the survivor the only eligible leader replica (ELR) of p if it has all committed
 // records, so that the election waits for no other node. In any case its replica, if it has one, becomes the

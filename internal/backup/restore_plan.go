@@ -383,7 +383,7 @@ func (r *restoration) warnings(format func([]impact.Effect) []string) []string {
 	return append(warnings, slices.Concat(r.schemaWarnings(), r.access.warnings())...)
 }
 
-// retentionWarnings says which records retention or a new compaction may delete as soon as the restore ends.
+// retentionWarnings says which records retention or a new compaction may delete after the restore.
 func (t *TopicPlan) retentionWarnings(now record.Timestamp) (warnings []string) {
 	original := resourceSettings{t.source.Settings, t.source.Inherited}
 	if t.settings.hasPolicy("compact") && original.value("cleanup.policy") == "delete" && t.Bytes > 0 {
@@ -408,7 +408,7 @@ func (t *TopicPlan) retentionWarnings(now record.Timestamp) (warnings []string) 
 	warn := func(bytes int64, setting string) {
 		if bytes > 0 {
 			percent := (100*bytes + t.Bytes - 1) / t.Bytes // rounded up
-			warnings = append(warnings, fmt.Sprintf("topic %s: %s=%s will delete up to %d%% of its records once it is restored; to keep them, add --set %[2]s=-1",
+			warnings = append(warnings, fmt.Sprintf("topic %s: %s=%s will delete up to %d%% of its records when its retention resumes; to keep them for good, add --set %[2]s=-1",
 				t.Name, setting, t.settings.value(setting), percent))
 		}
 	}

@@ -62,6 +62,7 @@ With --whole, the input is a single record, byte for byte unless --encode reads 
 
 With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
 headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.
+The command stops at a record that is already older than the topic's retention.
 
 With --encode, each value is JSON, and is encoded with the latest schema of the subject TOPIC-value: Avro, Protobuf or
 JSON Schema. --encode-key does the same for keys. A line that does not match is reported and skipped, and the
@@ -220,6 +221,9 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 			fmt.Fprintf(a.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))
 			return nil
 		}
+		if err := p.checkRetention(ctx, r.Timestamp); err != nil {
+			return fmt.Errorf("line %d: %w", lineNumber, err)
+		}
 		return p.send(ctx, r)
 	})
 	flushErr := p.flush(ctx)
@@ -228,7 +232,6 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.printWarnings(a.Err)
-	a.warnOfRetention(ctx, p.admin, topic, p.oldest)
 	err = a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})

@@ -9,25 +9,48 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// warnOfRetention warns if a topic's retention has already passed for a record's explicit timestamp. The records are
-// produced, so a failure to read the settings is ignored.
-func (a *App) warnOfRetention(ctx context.Context, client *kgo.Client, topic string, oldest time.Time) {
-	if oldest.IsZero() {
-		return
+// checkRetention returns an error if the topic's retention has already passed for a record's explicit timestamp.
+func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err error) {
+	if timestamp.IsZero() {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	if p.settings == nil {
+		if p.settings, err = p.loadSettings(ctx); err != nil {
+			return fmt.Errorf("reading the retention of topic %s: %w", p.result.Topic, err)
+		}
+	}
+	millis, err := strconv.ParseInt(p.settings["retention.ms"], 10, 64)
+	expires := strings.Contains(p.settings["cleanup.policy"], "delete") && p.settings["message.timestamp.type"] != "LogAppendTime"
+	if err != nil || !expires || millis < 0 || time.Since(timestamp).Milliseconds() <= millis {
+		return nil
+	}
+	return fmt.Errorf("the timestamp %s is older than %s, so the topic would delete the record at once; to keep such records, first run: "+
+		"pawl topic config %s --set retention.ms=-1",
+		timestamp.UTC().Format(time.RFC3339), p.app.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
+}
+
+// loadSettings has the topic auto-created, as the first record would, and returns its settings. They are empty if the
+// topic does not exist, or the user may not read them.
+func (p *producer) loadSettings(ctx context.Context) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
 	defer cancel()
-	settings, _ := topicSettings(ctx, client, topic)
-	millis, err := strconv.ParseInt(settings["retention.ms"], 10, 64)
-	expires := strings.Contains(settings["cleanup.policy"], "delete") && settings["message.timestamp.type"] != "LogAppendTime"
-	if err == nil && expires && millis >= 0 && time.Since(oldest).Milliseconds() > millis {
-		fmt.Fprintf(a.Err, "warning: %s may delete records as old as %s at once; to keep them, produce them again after you run: "+
-			"pawl topic config %s --set retention.ms=-1\n",
-			a.withUnits("retention.ms="+settings["retention.ms"]), oldest.UTC().Format(time.RFC3339), topic)
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &p.result.Topic}}, AllowAutoTopicCreation: true}
+	err := retryFailover(ctx, func() error {
+		resp, err := req.RequestWith(ctx, p.admin)
+		if err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.LeaderNotAvailable.Code {
+			return kerr.LeaderNotAvailable
+		}
+		return err
+	})
+	if err != nil || !mayDescribeConfigs(ctx, p.admin, p.result.Topic) {
+		return map[string]string{}, err
 	}
+	return topicSettings(ctx, p.admin, p.result.Topic)
 }
 
 // topicSettings returns the effective settings of a topic.

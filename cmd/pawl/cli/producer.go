@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -104,8 +103,9 @@ type producer struct {
 	// maxMessageBytes is the topic's max.message.bytes, or its default until limitLoaded.
 	maxMessageBytes int
 	limitLoaded     bool
-	sentBytes       int       // total sent before limitLoaded, and so a bound on any batch so far
-	oldest          time.Time // the earliest explicit timestamp in the input, if there was one
+	sentBytes       int               // total sent before limitLoaded, and so a bound on any batch so far
+	hasTimestamps   bool              // the input has had an explicit timestamp
+	settings        map[string]string // of the topic; nil until checkRetention needs them
 	result          produceResult
 }
 
@@ -227,13 +227,11 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 
 	// Once one record has had a timestamp, later ones stay in sendTimestamped, since each change of client waits
 	// for a flush.
-	if !r.Timestamp.IsZero() && (p.oldest.IsZero() || r.Timestamp.Before(p.oldest)) {
-		p.oldest = r.Timestamp
-	}
+	p.hasTimestamps = p.hasTimestamps || !r.Timestamp.IsZero()
 	mode := sendPlain
 	if singleBatchBytes(r) > p.batchBytes() {
 		mode = sendOversized
-	} else if !p.oldest.IsZero() {
+	} else if p.hasTimestamps {
 		mode = sendTimestamped
 	}
 	client, err := p.client(ctx, mode)

@@ -34,7 +34,7 @@ func recoverRemote(a *cli.App) *cobra.Command {
 If URL is the running cluster's pawl.remote.url, that cluster takes over the prefix. Otherwise the objects are copied to its own
 prefix, and URL is only read. The command needs access to both. It is rejected while the other cluster runs.
 
-The topics' retention applies at once. To keep the records that have become too old, add --set retention.ms=-1.`,
+The topics' retention waits for a day to a week. To keep the records that have become too old for good, add --set retention.ms=-1.`,
 		Example: "  pawl recover remote --from s3://my-bucket/east --dry-run\n  pawl recover remote --from s3://my-bucket/east --topic events --yes",
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if source, err = objstore.ParseURL(from); err != nil {
@@ -215,7 +215,7 @@ func (p *remotePlan) describe(w io.Writer) {
 		o.describe(w)
 	}
 	if p.InPlace {
-		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings.")
+		fmt.Fprintln(w, "This cluster takes over the prefix, and deletes the objects that are beyond these retention settings when the retention resumes.")
 		if len(p.Topics) > 0 && p.settings["retention.ms"] == "" {
 			fmt.Fprintln(w, "To keep the records that have become too old, add --set retention.ms=-1.")
 		}

@@ -1,11 +1,14 @@
 package disaster
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 func TestKeepLeavesAnIntactBackup(t *testing.T) {
@@ -92,14 +95,37 @@ func TestRedriveFollowsItsTopic(t *testing.T) {
 	c.expect(0, "group redrive w", "sent 2 records back to topic renamed")
 }
 
-func TestImportOfOldRecordsWarnsOfRetention(t *testing.T) {
+func TestImportOfExpiredRecordsIsRejected(t *testing.T) {
 	t.Parallel()
 	c := startSingle(t)
 	file := filepath.Join(t.TempDir(), "old.jsonl")
 	must(t, os.WriteFile(file, []byte(`{"value":"old","timestamp":1000000000000}`+"\n"), 0o600))
-	c.expect(0, "produce copy --records --file "+file, "pawl topic config copy --set retention.ms=-1")
+	c.expect(1, "produce copy --records --file "+file, "0 records acknowledged", "line 1", "pawl topic config copy --set retention.ms=-1")
 	c.expect(0, "topic config copy --set retention.ms=-1")
-	if out := c.expect(0, "produce copy --records --file "+file); strings.Contains(out, "warning") {
-		t.Error(out)
+	c.expect(0, "produce copy --records --file "+file, "produced 1 record")
+}
+
+func TestRestoreKeepsExpiredRecordsUntilTheyAreReleased(t *testing.T) {
+	t.Parallel()
+	c := startSingle(t, "log.retention.check.interval.ms=100")
+	file, url := filepath.Join(t.TempDir(), "old.jsonl"), "file://"+t.TempDir()
+	must(t, os.WriteFile(file, []byte(`{"value":"old","timestamp":1000000000000}`+"\n"), 0o600))
+	for _, topic := range []string{"orders", "witness"} {
+		c.expect(0, "topic create --partitions 1 --config retention.ms=-1 "+topic)
+		c.expect(0, "produce --records --file "+file+" "+topic)
 	}
+	c.expect(0, "backup create --to "+url)
+	c.expect(0, "backup restore --topic orders --prefix copy. --set retention.ms=7d --yes --from "+url)
+	// Once retention has emptied another topic, it has had its chance with the restored one.
+	c.expect(0, "topic config witness --set retention.ms=7d")
+	c.awaitLocalStart("witness", 1)
+	c.expect(0, "consume --until-end copy.orders", "old")
+	testcluster.Await(t, func() error {
+		if out := c.expect(0, "cluster health"); !strings.Contains(out, "retention is suspended") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	c.expect(0, "cluster config --now")
+	c.awaitLocalStart("copy.orders", 1)
 }

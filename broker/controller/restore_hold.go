@@ -1,0 +1,22 @@
+package controller
+
+import (
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/assert"
+)
+
+// The bounds of the time for which a restored topic's retention waits. Within them it is the topic's retention.ms.
+const minRestoreHold, maxRestoreHold = 24 * time.Hour, 7 * 24 * time.Hour
+
+// restoreHold returns the record that suspends the retention of a topic that has just been restored, since its records
+// keep their old timestamps. It returns none for a topic that retention deletes nothing from.
+func (d *draft) restoreHold(t *metadata.Topic) []metadata.Record {
+	retention := configuredRetention(t, d.brokerConfig())
+	if retention == (metadata.Retention{Millis: -1, Bytes: -1}) || d.image.FeatureLevel() < metadata.LevelSafeguards {
+		return nil
+	}
+	assert.Reached("controller: retention of a restored topic is suspended")
+	return []metadata.Record{t.SuspendRetention(min(max(retention.Millis, minRestoreHold.Milliseconds()), maxRestoreHold.Milliseconds()))}
+}
