@@ -23,7 +23,7 @@ PLATFORMS  ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 RELEASE_TAGS = v0.1.0=11fe048 v0.2.0=f139664 v0.3.0=a4a9106 v0.4.0=5a5e9b84 v0.5.0=909f3f4d v0.6.0=de859df5 v0.7.0=1ac2d32e v0.8.0=31a61a7a v0.9.0=47cc8e75 v0.10.0=90766a63
 ALL_RELEASES = $(filter-out v%,$(subst =, ,$(RELEASE_TAGS)))
 LATEST_RELEASE = $(lastword $(ALL_RELEASES))
-# Those that make upgrade and make apidiff use. RELEASES=all selects every release, and RELEASE=commit one.
+# Those that make upgrade uses. RELEASES=all selects every release, and RELEASE=commit one.
 RELEASES ?= $(firstword $(ALL_RELEASES)) $(LATEST_RELEASE)
 
 # Every target but test-short, test-changed and coverage runs the tests that call longtest.Skip.

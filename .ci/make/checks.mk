@@ -40,7 +40,7 @@ test-long: build ## the rest of CI, which needs the packages that .ci/run instal
 		"race-hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" kafka-tests-sample test-kerberos monitoring "outages SUITE=sample" test-containers-short \
 		--background test-seeds test-incidents test-sequences test-known-issues test-power-cuts test-sim test-harm \
-		staticcheck check-modules "apidiff RELEASE=$(LATEST_RELEASE)"
+		staticcheck check-modules apidiff
 
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)
 	@GO="$(GO)" .ci/test-changed '$(BASE)'
@@ -133,14 +133,11 @@ console-check: ## ESLint and type checks of the JavaScript of the console and th
 	@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 	@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 
-APICHECK = GOGC=300 $(GO) run ./cmd/pawlvet/internal/apicheck
-API_ADDITIONS = -additions cmd/pawlvet/internal/apicheck/additions.txt
+# The packages of docs/reference/go-packages.md.
+PROMISED_PACKAGES = cmd/pawl/pawltest sim/extension sim/cli storage/record linearizability/history
 
-apidiff: ## the exported Go API must be compatible with the oldest and the latest release, and add only what api-additions listed (needs the git history; RELEASES=all, RELEASE=commit)
-	@$(call each-release,$(APICHECK) $$([[ $$RELEASE_COMMIT != $(LATEST_RELEASE)* ]] || echo $(API_ADDITIONS)) "$$RELEASE_SOURCE" .)
-
-api-additions: ## list the Go names that were exported since the latest release, so that apidiff allows them
-	.ci/with-release $(LATEST_RELEASE) '$(APICHECK) $(API_ADDITIONS) -rewrite "$$RELEASE_SOURCE" .'
+apidiff: ## the Go packages that the manual shows must be compatible with the latest release (needs the git history)
+	@$(call again,.ci/with-release $(LATEST_RELEASE) "GO=$(GO) .ci/apidiff $(PROMISED_PACKAGES)")
 
 ##@ Longer Go tests
 
