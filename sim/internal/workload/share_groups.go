@@ -146,7 +146,6 @@ func (w *shareWorkload) drawGroups() {
 func (w *shareWorkload) settings() []metadata.Config {
 	run := &w.set.Config
 	settings := cluster.Settings{
-		cluster.Setting("default.replication.factor", run.Replication), // of the default dead-letter topics
 		cluster.Setting("share.coordinator.state.topic.num.partitions", sharegroup.TopicPartitions),
 		cluster.Setting("share.coordinator.state.topic.replication.factor", run.Replication),
 		cluster.Setting("share.coordinator.state.topic.min.isr", run.MinISR),
