@@ -230,9 +230,7 @@ func (w *shareWorkload) verify() {
 	}
 	w.load.Timeout = liveness.ClientTimeout / 2
 	w.load.EndResets() // lets consumers rejoin the groups that the operator has emptied for a reset
-	if s.Config.Share.DeadLetters != noDeadLetters {
-		w.await(w.repairDeadLetters)
-	}
+	w.await(w.repairDeadLetters)
 	w.await(func() string { return w.describeFirst(w.observer.PendingLetter) })
 	// Many runs are unavailable for most of the load, so new clients continue for a moment.
 	clients := w.startClients()
@@ -253,10 +251,13 @@ func (w *shareWorkload) verify() {
 	}
 }
 
-// repairDeadLetters returns "" if the dead-letter topic is usable. Otherwise it sends one request to repair it, and
+// repairDeadLetters returns "" if the dead-letter topics are usable. Otherwise it sends one request to repair them, and
 // returns the text to report if that keeps failing.
 func (w *shareWorkload) repairDeadLetters() string {
-	repair := w.load.RepairDeadLettersRequest()
+	repair := w.load.AllowDefaultTopicsRequest()
+	if repair == nil && w.set.Config.Share.DeadLetters != noDeadLetters {
+		repair = w.load.RepairDeadLettersRequest()
+	}
 	if repair == nil {
 		return ""
 	}

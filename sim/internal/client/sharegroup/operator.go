@@ -17,6 +17,8 @@ import (
 // DeadLetterEnable is the topic setting that lets share groups write dead letters to a topic.
 const DeadLetterEnable = "errors.deadletterqueue.group.enable"
 
+const createsDeadLetterTopics = "errors.deadletterqueue.auto.create.topics.enable"
+
 // maxResetAttempts bounds how long the operator keeps a group empty.
 const maxResetAttempts = 3
 
@@ -92,7 +94,7 @@ var DeadLetterPrefixes = []string{"dlq.", "dlq.sh"}
 // delete the dead-letter topic (BreakDeadLetters), because the brokers could then create that topic automatically,
 // without the run's replication settings.
 var BrokerSettings = []Setting{
-	{"errors.deadletterqueue.auto.create.topics.enable", []string{"true", "false"}},
+	{createsDeadLetterTopics, []string{"true", "false"}},
 	{"errors.deadletterqueue.topic.name.prefix", DeadLetterPrefixes},
 	{"group.share.max.release.backoff.ms", []string{"100", "60000"}},
 }
@@ -193,6 +195,15 @@ func (w *Workload) RepairDeadLettersRequest() kmsg.Request {
 		return nil
 	}
 	return w.enableDeadLettersRequest("true")
+}
+
+// AllowDefaultTopicsRequest returns a request that lets brokers create default dead-letter topics, or nil unless the
+// operator has forbidden that.
+func (w *Workload) AllowDefaultTopicsRequest() kmsg.Request {
+	if value, _ := w.Image().BrokerConfig(metadata.EveryBroker, createsDeadLetterTopics); value != "false" {
+		return nil
+	}
+	return kafka.AlterConfigsRequest(kmsg.ConfigResourceTypeBroker, "", map[string]string{createsDeadLetterTopics: "true"})
 }
 
 func (w *Workload) enableDeadLettersRequest(value string) kmsg.Request {
