@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -143,5 +144,29 @@ func TestADirectoryWithDataIsKept(t *testing.T) {
 	}
 	if _, err := load(t, "", []string{"PAWL_CONFIG_DIR=" + empty}); errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a directory without server.properties: %v", err)
+	}
+}
+
+func TestManualRestoresKafkasDefaults(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/reference/defaults.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	kafka, err := os.ReadFile("testdata/kafka_keys.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)\\| `([a-z.]+)=(.*)` \\|$").FindAllStringSubmatch(string(page), -1)
+	if len(rows) == 0 {
+		t.Fatal("the page has no setting")
+	}
+	for _, row := range rows {
+		key, value := row[1], row[2]
+		if _, err := load(t, "", nil, "--set", key+"="+value); err != nil {
+			t.Errorf("%s: %v", key, err)
+		}
+		if !strings.HasPrefix(key, "pawl.") && !regexp.MustCompile(`(?m)^broker `+key+`=?`+value+`$`).Match(kafka) {
+			t.Errorf("%s=%s is not Kafka's default", key, value)
+		}
 	}
 }
