@@ -31,8 +31,8 @@ func grows(image metadata.Image, p *metadata.Partition) bool {
 	return ok && t.FollowsSize
 }
 
-// TopicsCanGrow reports whether AutoBalance would try to add replicas to a topic.
-func (c *Controller) TopicsCanGrow(image metadata.Image) bool {
+// SizedTopicsCanGrow reports whether AutoBalance would try to add replicas to a topic that follows the cluster's size.
+func SizedTopicsCanGrow(image metadata.Image) bool {
 	if factor := grownFactor(image); factor > 1 {
 		for p := range image.AllPartitions() {
 			if len(p.Replicas)-len(p.Removing) < factor && grows(image, p) && len(plannedReplicas(image, p)) < factor {
@@ -40,6 +40,12 @@ func (c *Controller) TopicsCanGrow(image metadata.Image) bool {
 			}
 		}
 	}
+	return false
+}
+
+// InternalTopicsCanGrow reports whether AutoBalance would try to add replicas to an
+// internal topic.
+func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
 	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
 		t, ok := image.Topic(name)
 		if !ok {

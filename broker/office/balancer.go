@@ -173,9 +173,10 @@ func (b *balancer) advancePlan(now clock.Instant, out *Out) {
 	}
 	// A topic has fewer replicas than it should. Automatic planning adds them, so it runs at least
 	// every growInterval, even without continuous rebalancing.
-	if o.controller.TopicsCanGrow(image) {
+	sizedCanGrow := controller.SizedTopicsCanGrow(image)
+	if sizedCanGrow || o.controller.InternalTopicsCanGrow(image) {
 		b.autoPlanInterval = min(cmp.Or(b.autoPlanInterval, growInterval), growInterval)
-		if !b.hasGrown { // a topic that was created while a new cluster's brokers registered has only one copy
+		if sizedCanGrow && !b.hasGrown { // a topic that was created while a new cluster's brokers registered has only one copy
 			b.lastAutoPlanAt, b.hasGrown = now.Add(-b.autoPlanInterval), true
 		}
 	}
