@@ -27,7 +27,7 @@ func (c *Controller) deferMarks(image metadata.Image, topics []metadata.TopicID)
 	if len(topics) == 0 {
 		return
 	}
-	maps.DeleteFunc(c.unmarked, func(id metadata.TopicID, _ bool) bool { //pawl:unordered it only deletes
+	maps.DeleteFunc(c.unmarked, func(id metadata.TopicID, _ bool) bool {
 		_, exists := image.TopicByID(id)
 		return !exists
 	})
