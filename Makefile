@@ -116,7 +116,7 @@ release-tags: ## create each missing git tag of RELEASE_TAGS; none is moved or p
 		[ "$$(git rev-parse --quiet --verify "refs/tags/$$tag^{commit}")" = $$commit ] || git tag $$tag $$commit; echo "$$tag $$commit"; done
 
 # tools.mk is last, because its prerequisites use variables of the others.
-include $(patsubst %,.ci/make/%.mk,checks release simulation system packaging bench aliases tools)
+include $(patsubst %,.ci/make/%.mk,checks release simulation system packaging bench tools)
 
 # Every target whose name has no slash is a command.
 .PHONY: bin/pawl bin/pawlsim bin/pawlsim-invariants $(shell sed -nE 's/^([a-z][a-z0-9 -]*):( .*)?$$/\1/p' $(MAKEFILE_LIST))

@@ -29,7 +29,7 @@ func (n *Node) newCensus(detail telemetry.Detail) *census.Census {
 }
 
 func (n *Node) censusWithin(limits census.Limits) *census.Census {
-	return census.New(n.groups.Hosted.Runtime, n.shares.Coordinator.Runtime, limits, n.env.Clock.Wall())
+	return census.New(n.groups.Runtime, n.shares.Coordinator.Runtime, limits, n.env.Clock.Wall())
 }
 
 // SampleInSlices is Sample for a host that must not pause the node. The host calls the result until it reports true, and

@@ -82,7 +82,7 @@ func (n *Node) initComponents() {
 	n.coordinators.TakeListFilter = n.admission.ACLs.TakeListFilter
 	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
 	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
-		Coordinators: n.coordinators, Groups: n.groups.Hosted, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),
+		Coordinators: n.coordinators, Groups: n.groups, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),
 		Stopping: func() bool { return n.phase >= stopping },
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)

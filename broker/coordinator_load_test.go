@@ -9,11 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
@@ -103,7 +105,7 @@ func TestNoShardBecomesActiveWhileTheStoreCloses(t *testing.T) {
 		t.Fatal("the store is not closing")
 	}
 	h.node.Step(broker.JobDone{Result: h.paused[0]})
-	h.node.Coordinator().ActiveShards(func(s coordinator.ShardStatus) { t.Errorf("%v is active", s.Log) })
+	h.node.GroupShards(func(log storage.LogID, _ record.LeaderEpoch, _ *group.Shard) { t.Errorf("%v is active", log) })
 }
 
 func TestOffsetRetentionSurvivesLoadsOnceUpgraded(t *testing.T) {

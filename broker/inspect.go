@@ -3,7 +3,7 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
 	"github.com/pawlbroker/pawl/broker/internal/share"
@@ -58,8 +58,13 @@ func (n *Node) Quorum() *quorum.Quorum {
 	return n.cluster.controller.Log().Quorum()
 }
 
-// Coordinator returns the group coordinator. It is for checkers, which must not modify it.
-func (n *Node) Coordinator() *coordinator.Coordinator { return n.groups.Coordinator }
+// GroupShards yields the active shards of the group coordinator in partition order. It is for checkers, which must not
+// modify them. After a step of the node, all of a shard's records have been appended to its log.
+func (n *Node) GroupShards(yield func(storage.LogID, record.LeaderEpoch, *group.Shard)) {
+	for s := range n.groups.Runtime.ActiveShards() {
+		yield(s.Log, s.Epoch, group.ShardOf(s.Shard))
+	}
+}
 
 // Table returns the node's partitions. It is for checkers, which must not modify it.
 func (n *Node) Table() *partition.Table { return n.partitionTable }

@@ -23,7 +23,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
@@ -132,7 +131,7 @@ type Node struct {
 	// coordinators runs the coordinators of the internal partitions that this node leads.
 	coordinators *hosting.Set
 	// groups is the component for groups and their offsets.
-	groups groupnode.Component
+	groups *hosting.Coordinator
 	// transactions is the component for transactions.
 	transactions *txnnode.Component
 	// shares is the component for share partitions.

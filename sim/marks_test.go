@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -80,7 +80,7 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	}
 	for api := range kmsg.MaxKey {
 		for code := int16(1); code < 200; code++ {
-			delete(listed, client.AnswerMark(kmsg.Key(api), code))
+			delete(listed, kafka.ResponseCoveragePoint(kmsg.Key(api), code))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(source)) {

@@ -23,7 +23,6 @@ package sim
 import (
 	"cmp"
 	"io"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -32,7 +31,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/coverage"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 	"github.com/pawlbroker/pawl/sim/internal/scenario"
@@ -56,10 +54,6 @@ type Options struct {
 	// the disk, and reports whether the run continues. Two runs that were equal until then and have the same
 	// digest stay equal, so an exhaustive search can end the second.
 	Cut func(event int64, diskDigest uint64) bool
-	// Covered, if not nil, is called whenever the load phase reaches a coverage point or changes the state of
-	// a node or a partition. It gets a name for the situation, which may change between releases, the time since the
-	// load began, and the node concerned.
-	Covered func(feature string, at time.Duration, node int64)
 }
 
 // World holds the parts of one run: its plan, cluster, clients, fault injector and checkers.
@@ -115,11 +109,6 @@ func attachCheckers(c *cluster.Cluster) (finish func()) {
 func (w *World) run(opts Options) (Result, error) {
 	c := w.cluster
 	w.observe(opts)
-	if opts.Covered != nil {
-		coverage.Attach(c, func(s coverage.Situation) {
-			opts.Covered(s.Name, c.Kernel.Now().Sub(c.LoadStart), int64(s.Machine.NodeID()))
-		})
-	}
 	assert.CountReached(func(point string) {
 		for _, notify := range c.OnReached {
 			notify(point)

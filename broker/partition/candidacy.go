@@ -34,11 +34,6 @@ type candidacies struct {
 	warned   bool // the wait for a leader has been logged
 }
 
-// BeginJoin has no effect.
-//
-// Deprecated: Use CreditWait.
-func (t *Table) BeginJoin(clock.Instant) {}
-
 // CreditWait reports that this node has already waited for some absent voters. That time counts for each leaderless
 // partition in which an election needs all the other eligible replicas, and so cannot pass over one that runs.
 func (t *Table) CreditWait(isAbsent func(metadata.NodeID) bool, waited time.Duration) {

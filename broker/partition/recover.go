@@ -40,9 +40,6 @@ func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Mo
 	t.repairer.CheckRecovered(p, rec, err, at, out)
 }
 
-// Deprecated: ProducerIDFloor returns 0. The controller does not repeat producer ids after a rollback.
-func (t *Table) ProducerIDFloor() record.ProducerID { return 0 }
-
 func epochsOf(v storage.View) []replica.EpochStart {
 	return append([]replica.EpochStart(nil), v.Epochs()...)
 }

@@ -52,7 +52,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fmt.Errorf("%w: %w", errUsage, err) })
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.AddCommand(
-		runCommand(), sweepCommand(), searchCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
+		runCommand(), sweepCommand(), workCommand(), replayCommand(), reportCommand(), shrinkCommand(), exhaustCommand(),
 		tryCommand(), zooCommand(), mutateCommand(), probeCommand(), predictCommand(), scaleCommand(),
 		compareCommand(), checksCommand(), exploreCommand(), aimCommand(), incidentsCommand(), knownIssuesCommand(),
 	)

@@ -3,14 +3,10 @@ package cli
 import (
 	"bytes"
 	"math"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/pawlbroker/pawl/sim/plan"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 func TestARunThatGoesRoundInALoopIsNoticed(t *testing.T) {
@@ -45,21 +41,5 @@ func TestARunThatEndsIsNotOverdue(t *testing.T) {
 	close(done)
 	if exceedsLimits(time.Hour, math.MaxUint64, done) {
 		t.Error("it had ended")
-	}
-}
-
-func TestSearchReportsThePlanOfAnEndlessRun(t *testing.T) {
-	t.Chdir(t.TempDir())
-	p := plan.Of(8, swarm.Plain())
-	for out, want := range map[string]string{"8.plan": "replay --bundle 8.plan", "missing/8.plan": "the plan was not saved"} {
-		var stderr bytes.Buffer
-		s := searchFlags{out: out}
-		s.reportEndless(&p, &stderr)
-		if !strings.Contains(stderr.String(), want) {
-			t.Errorf("--out %s: %s", out, &stderr)
-		}
-	}
-	if saved, err := os.ReadFile("8.plan"); err != nil || string(saved) != p.String() {
-		t.Errorf("%v: %s", err, saved)
 	}
 }

@@ -31,7 +31,7 @@ const module = "github.com/pawlbroker/pawl/"
 // prediction and the compression codecs.
 func Packages() []string {
 	return strings.Fields(`
-		broker broker/controller broker/coordinator broker/fetcher broker/forward broker/gate broker/group
+		broker broker/controller broker/fetcher broker/forward broker/gate broker/group
 		broker/group/assignor broker/group/internal/reconcile broker/membership broker/metadata broker/metalog
 		broker/office broker/partition broker/producer broker/quorum broker/replica broker/session broker/survivor
 		broker/transport broker/wire

@@ -98,9 +98,9 @@ func Parse(name, text string) (Mutant, error) {
 			return m, fmt.Errorf("%w: %s:%d: %q", ErrMutant, name, i+1, line)
 		case key == "checker":
 			// A mutant file may still use a checker's name from an earlier release.
-			m.Checkers = append(m.Checkers, cmp.Or(renamedCheckers[value], value))
+			m.Checkers = append(m.Checkers, value)
 		case key == "blind":
-			m.Blind = append(m.Blind, cmp.Or(renamedCheckers[value], value))
+			m.Blind = append(m.Blind, value)
 		default:
 			*field = value
 		}

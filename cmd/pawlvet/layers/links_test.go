@@ -38,7 +38,7 @@ func TestHeavyDependenciesAreLinkedOnlyForReleasedFeatures(t *testing.T) {
 	for root, want := range map[string][]string{
 		"storage/job":                          nil,
 		"broker/controller":                    nil,
-		"broker/coordinator":                   nil,
+		"broker/group":                         nil,
 		"broker/internal/registry/schemastore": nil,
 		"broker/internal/tier":                 nil,
 		"broker":                               {validation},

@@ -31,7 +31,7 @@ var layers = []layer{
 	// The controller, the coordinators and the other parts of a node.
 	{"state machines", `broker/...`},
 	// The partition table, the components that connect features to it, and the dispatcher.
-	{"node", `broker broker/partition/... broker/coordinator broker/recording broker/transport broker/internal/wiring
+	{"node", `broker broker/partition/... broker/recording broker/transport broker/internal/wiring
 		broker/internal/access/admission broker/internal/coordinators/hosting broker/internal/coordinators/groupnode
 		broker/internal/coordinators/transaction/txnnode broker/internal/registry/schemanode broker/internal/share/...
 		broker/internal/tier/tiernode`},
@@ -54,10 +54,10 @@ var layers = []layer{
 // checkerImports lists all that these checkers may import, apart from the other packages of sim/internal. A checker that
 // used the code which it checks would share its bugs.
 var checkerImports = map[string]string{
-	"sim/internal/checker/liveness":  `broker/metadata linearizability/history sim/client sim/kernel storage/record`,
+	"sim/internal/checker/liveness":  `broker/metadata linearizability/history sim/kernel storage/record`,
 	"sim/internal/checker/ownership": `broker/clock`,
 	// It takes from broker/wire only the types and tags of the messages that a node sends and receives.
-	"sim/internal/checker/replication": `broker broker/clock broker/coordinator broker/group broker/metadata broker/partition broker/quorum
+	"sim/internal/checker/replication": `broker broker/clock broker/group broker/metadata broker/partition broker/quorum
 		broker/wire internal/remotelog linearizability/history sim/digest storage storage/assert storage/codec
 		storage/job storage/record`,
 	"sim/internal/explore": `broker/clock broker/controller broker/membership broker/metadata broker/replica

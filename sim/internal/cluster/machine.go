@@ -9,7 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
@@ -35,7 +35,7 @@ type Node interface {
 	Sample(telemetry.Detail) telemetry.Sample
 	Quorum() *quorum.Quorum
 	Predictor() *predict.Predictor
-	Coordinator() *coordinator.Coordinator
+	GroupShards(yield func(storage.LogID, record.LeaderEpoch, *group.Shard))
 	Transactions() []kmsg.DescribeTransactionsResponseTransactionState
 	ShareSample() broker.ShareSample
 	ShareStores(yield func(storage.LogID, record.LeaderEpoch, *broker.ShareStore))

@@ -120,7 +120,7 @@ func (c *Cluster) checkAfterStep(m *Machine, ev broker.Event) {
 	}
 	c.decisions.Stepped(m.Index)
 	if !m.Closing() {
-		c.Check.CheckGroups(m.Index, m.Node.Coordinator(), checkAll)
+		c.Check.CheckGroups(m.Index, m.Node.GroupShards, checkAll)
 	}
 }
 

@@ -5,12 +5,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/coordinator"
+	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/replica"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Operation is a change of a partition that takes several steps.
@@ -81,9 +82,9 @@ func hasDiverged(follower, leader *partition.Glance) bool {
 
 func isRebalancing(m *cluster.Machine, log storage.LogID) bool {
 	var listed kmsg.ListGroupsResponse
-	m.Node.Coordinator().ActiveShards(func(s coordinator.ShardStatus) {
-		if s.Log == log {
-			s.Groups.List([]string{"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"}, nil, &listed)
+	m.Node.GroupShards(func(id storage.LogID, _ record.LeaderEpoch, shard *group.Shard) {
+		if id == log {
+			shard.List([]string{"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"}, nil, &listed)
 		}
 	})
 	return len(listed.Groups) > 0

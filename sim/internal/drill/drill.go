@@ -29,10 +29,10 @@ var mistakes = []struct {
 	{"all nodes are restored from old copies", false, restoreCluster},
 	{"the quorum is recovered from a stale node", true, recoverFromStaleNode},
 	{"a clone shares the store", false, startClone},
-	{"objects are archived", false, archiveObjects}, // a deprecated alias of 8
+	{"objects are archived", false, archiveObjects}, // the same as 8
 	{"objects expire", false, expireObjects},
 	{"objects are archived", false, archiveObjects},
-	{"a mistyped retention is undone by a cold restore", false, mistypeRetention}, // a deprecated alias of 10
+	{"a mistyped retention is undone by a cold restore", false, mistypeRetention}, // the same as 10
 	{"a mistyped retention is undone by a cold restore", false, mistypeRetention},
 	{"a wiped cluster runs the backup schedule", false, backUpWipedCluster},
 	{"backups are archived", false, archiveBackups},

@@ -96,9 +96,6 @@ type Count struct {
 
 // Set holds the exemptions of one run.
 type Set struct {
-	// Assumed, if set, reports exemptions that hold without a grant.
-	Assumed func(Name, Scope) bool
-
 	grants    map[Name][]Scope
 	counts    map[string]Count
 	unchecked []string
@@ -126,7 +123,7 @@ func (s *Set) Revoke(node metadata.NodeID, names ...Name) {
 
 // Holds reports whether an exemption is in force for any part of a scope. It counts no use, so checks call Excuses.
 func (s *Set) Holds(scope Scope, name Name) bool {
-	return slices.ContainsFunc(s.grants[name], scope.overlaps) || s.Assumed != nil && s.Assumed(name, scope)
+	return slices.ContainsFunc(s.grants[name], scope.overlaps)
 }
 
 // Excuses is called by a check that is about to fail. It reports whether one of the exemptions holds, and counts a

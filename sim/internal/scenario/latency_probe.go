@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -31,10 +30,10 @@ type latencyProbe struct {
 }
 
 // connect returns new connections that do not time out before the bound.
-func (p *latencyProbe) connect() *client.Cluster {
+func (p *latencyProbe) connect() *kafka.Cluster {
 	conns := p.ConnectProbe(cluster.HealLimit)
 	conns.SetDefaultNode(p.Machine(p.healthy[0]).Index)
-	return (*client.Cluster)(conns)
+	return conns
 }
 
 // open creates a partition on up to three of the nodes, led by the first. It writes and commits once without
@@ -64,7 +63,7 @@ func (p *latencyProbe) close() {
 	p.MarkDisturbed(0) // tells the checkers that the nodes were disturbed until now
 	p.AwaitConvergence()
 	if c := p.client; !p.Failed() {
-		c.Cluster = (*client.Cluster)(p.Probe)
+		c.Cluster = p.Probe
 		c.Wait = p.RunUntil
 		c.Violate = p.Check.Violate
 		c.DeleteTopic()
@@ -99,7 +98,7 @@ func (p *latencyProbe) runCheckingFencing(limit time.Duration, done func() bool)
 		if i := slices.IndexFunc(p.healthy, p.IsFenced); i >= 0 {
 			p.Check.Violate("live brokers are not fenced", "node %d, with %s", p.healthy[i], p.condition)
 		}
-		(*kafka.Cluster)(p.client.Cluster).SetDefaultNode(p.Machine(p.healthy[0]).Index)
+		p.client.Cluster.SetDefaultNode(p.Machine(p.healthy[0]).Index)
 		return done()
 	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -196,7 +195,7 @@ func majorityDown(e *env, rng *rand.Rand) {
 		up = without(up, node)
 	}
 
-	probe.Cluster = (*client.Cluster)(e.ConnectProbe(cluster.HealLimit)) // the client must not time out first
+	probe.Cluster = e.ConnectProbe(cluster.HealLimit) // the client must not time out first
 	// Every request to a node without a quorum must get a response in time, even if it is an error.
 	m := e.Machine(up[rng.IntN(len(up))])
 	probe.Wait = func(limit time.Duration, done func() bool) bool {
@@ -213,7 +212,7 @@ func majorityDown(e *env, rng *rand.Rand) {
 		restore()
 	}
 	if e.awaitServing("the cluster did not recover after a majority was down") {
-		probe.Cluster = (*client.Cluster)(e.Probe)
+		probe.Cluster = e.Probe
 		probe.DeleteTopic()
 	}
 }

@@ -26,7 +26,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -231,8 +230,8 @@ func (e *env) newProbe() *liveness.Prober {
 		racks[m.NodeID()] = e.Zone(m.Host())
 	}
 	return &liveness.Prober{
-		Kernel: e.Kernel, Cluster: (*client.Cluster)(e.Probe), Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
-		Topic: client.NewTopic(topic), Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
+		Kernel: e.Kernel, Cluster: e.Probe, Wait: e.RunUntil, Violate: e.Check.Violate, Watch: e.Check, Limit: cluster.HealLimit,
+		Topic: topic, Nodes: e.NodeIDs(), Wall: e.Clocks.Now(), MayRoll: e.Config.Cleanup.LowSpace == 1,
 		Racks: racks,
 	}
 }

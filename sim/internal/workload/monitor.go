@@ -3,7 +3,6 @@ package workload
 import (
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
@@ -18,7 +17,7 @@ func monitor(s *Set) hooks {
 	return hooks{start: func() {
 		m := &liveness.DescribeProbe{
 			Kernel:  s.Kernel,
-			Cluster: (*client.Cluster)(s.Probe),
+			Cluster: s.Probe,
 			Every:   time.Second,
 			Topic:   cluster.MainTopic,
 			Broken:  s.Probe.Violate,

@@ -188,17 +188,6 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 	}
 }
 
-// ReadOrAppendFailed takes the error of a Read or an Append, for a caller that knows only the sequence number. The
-// state of the partition tells which it was: an active partition has only appends in flight, and one that is
-// loading has none.
-func (rt *Runtime) ReadOrAppendFailed(seq uint64, err error, at Moment, out *Out) {
-	if p := rt.inFlight[seq]; p != nil && p.active {
-		rt.AppendDone(seq, err, at, out)
-	} else {
-		rt.ReadDone(seq, ReadResult{}, err, at, out)
-	}
-}
-
 // SetLeaseEnd sets the end of the broker's lease and sends the responses that waited for it.
 func (rt *Runtime) SetLeaseEnd(until clock.Instant, at Moment, out *Out) {
 	rt.leaseEnd = until

@@ -10,33 +10,34 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-const protocolsSetting = "group.coordinator.rebalance.protocols"
+const (
+	protocolsSetting = "group.coordinator.rebalance.protocols"
+	loadRetryDelay   = 100 * time.Millisecond
+)
 
-// Component is the group coordinator of a node.
-type Component struct {
-	Coordinator *coordinator.Coordinator
-	Hosted      *hosting.Coordinator
-}
-
-// New adds the coordinator to coordinators, and registers the handlers of streams groups.
-func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, rng *rand.Rand) Component {
+// New adds the group coordinator to coordinators, and registers the handlers of streams groups.
+func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, rng *rand.Rand) *hosting.Coordinator {
 	cfg := config(n)
 	if acls.Enabled() {
-		cfg.Group.MayDescribe, cfg.Group.MayCreate = acls.MayDescribe, acls.MayCreate
+		cfg.MayDescribe, cfg.MayCreate = acls.MayDescribe, acls.MayCreate
 	}
-	groups := coordinator.New(cfg, n.ID, rng)
-	hosted := coordinators.AddRuntime(api.GroupCoordinator, groups.Runtime())
+	limits := coordination.Config{
+		Timeout:    n.Duration("offsets.commit.timeout.ms"),
+		LoadBytes:  int32(n.Config.Int("offsets.load.buffer.size")),
+		RetryDelay: loadRetryDelay,
+	}
+	hosted := coordinators.AddRuntime(api.GroupCoordinator, coordination.New(group.Definition(cfg, rng), limits, n.ID))
 
-	if !cfg.Group.ConsumerAllowed { // every broker says so, and not only the coordinator
+	if !cfg.ConsumerAllowed { // every broker says so, and not only the coordinator
 		reject := unsupported(n, protocolsSetting+" does not include consumer")
 		n.Handlers.Register(kmsg.ConsumerGroupHeartbeat, reject)
 		n.Handlers.Register(kmsg.ConsumerGroupDescribe, reject)
@@ -49,7 +50,7 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, rng *r
 	n.Handlers.Register(kmsg.StreamsGroupDescribe, handleStreams)
 	// Kafka responds likewise without a plugin that stores descriptions (KIP-1331). Heartbeat responses never ask for one.
 	n.Handlers.Register(kmsg.StreamsGroupTopologyDescriptionUpdate, unsupported(n, "pawl does not store topology descriptions"))
-	return Component{Coordinator: groups, Hosted: hosted}
+	return hosted
 }
 
 func unsupported(n *wiring.Node, reason string) func(wiring.Request) {
@@ -60,12 +61,9 @@ func protocolEnabled(n *wiring.Node, protocol string) bool {
 	return slices.Contains(strings.Fields(strings.ReplaceAll(n.Config.Text(protocolsSetting), ",", " ")), protocol)
 }
 
-func config(n *wiring.Node) coordinator.Config {
+func config(n *wiring.Node) group.Config {
 	b := *n.Config
-	cfg := coordinator.DefaultConfig()
-	cfg.Timeout = n.Duration("offsets.commit.timeout.ms")
-	cfg.LoadBytes = int32(b.Int("offsets.load.buffer.size"))
-	cfg.Group = group.Config{
+	return group.Config{
 		MinSession:         n.Duration("group.min.session.timeout.ms"),
 		MaxSession:         n.Duration("group.max.session.timeout.ms"),
 		InitialDelay:       n.Duration("group.initial.rebalance.delay.ms"),
@@ -84,5 +82,4 @@ func config(n *wiring.Node) coordinator.Config {
 		Broker:             b,
 		AssignmentInterval: n.Duration,
 	}
-	return cfg
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // ActualState gives the actual state of the cluster, with which the responses of the describe
@@ -44,7 +44,7 @@ func (c *Prober) CheckDescribeAPIs(actual ActualState) {
 }
 
 func (c *Prober) checkDescribeQuorum(actual ActualState) {
-	eventually(c, "DescribeQuorum is accurate", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+	eventually(c, "DescribeQuorum is accurate", c.anyBroker, kafka.DescribeQuorumRequest(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorumState(r)
 		if err != nil {
 			return err

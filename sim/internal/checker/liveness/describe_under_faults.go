@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 
@@ -17,7 +17,7 @@ import (
 // be stale and a request may fail, but every response must be consistent in itself.
 type DescribeProbe struct {
 	Kernel  *kernel.Kernel
-	Cluster *client.Cluster
+	Cluster *kafka.Cluster
 	// Every is the longest pause between two requests.
 	Every time.Duration
 	// Topic is the topic to name in DescribeProducers.
@@ -62,7 +62,7 @@ func (p *DescribeProbe) sendRandomRequest(rng *rand.Rand) {
 	topics.ResponsePartitionLimit = int32(1 + rng.IntN(20))
 	requests := []kmsg.Request{
 		kmsg.NewPtrDescribeClusterRequest(),
-		client.DescribeQuorum(),
+		kafka.DescribeQuorumRequest(),
 		kmsg.NewPtrDescribeLogDirsRequest(),
 		producers,
 		topics,
@@ -71,7 +71,7 @@ func (p *DescribeProbe) sendRandomRequest(rng *rand.Rand) {
 	node := rng.IntN(p.Cluster.Nodes())
 	req := requests[rng.IntN(len(requests))]
 	p.inFlight = true
-	p.Cluster.AskNode(node, req, func(resp kmsg.Response, err error) {
+	p.Cluster.SendToNode(node, req, func(resp kmsg.Response, err error) {
 		p.inFlight = false
 		if problem := findInconsistency(resp, p.Cluster.Nodes()); err == nil && problem != "" {
 			p.Broken(kmsg.Key(resp.Key()).Name() + " is inconsistent: " + problem)

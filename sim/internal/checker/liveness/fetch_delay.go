@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -44,7 +44,7 @@ func (c *Prober) checkFetchDelays() {
 		mustWait := from <= c.endOffsets[i] && availableBytes < min(req.MinBytes, req.MaxBytes, max(*partitionMaxBytes, 1))
 
 		var elapsed time.Duration
-		timedRoute := func(req kmsg.Request, callback client.Answer) {
+		timedRoute := func(req kmsg.Request, callback kafka.Callback) {
 			sentAt := c.Kernel.Now()
 			c.leader(c.partition(i))(req, func(resp kmsg.Response, err error) {
 				elapsed = c.Kernel.Now().Sub(sentAt)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
@@ -22,7 +21,7 @@ var offsetsPartition = history.Partition{Topic: metadata.ConsumerOffsets}
 // until a deadline, and reports any other outcome as a violation.
 func (c *Prober) expectRejection(what string, to route, req kmsg.Request, wantErr *kerr.Error) {
 	eventually(c, what+" is rejected", to, req, func(r kmsg.Response) error {
-		codes := client.Errors(r)
+		codes := kafka.ErrorCodes(r)
 		switch {
 		case len(codes) == 0:
 			return errors.New("the request succeeded")
@@ -57,7 +56,7 @@ func (c *Prober) checkInvalidRequests() {
 			kafka.GrowRequest(topic, unknown.Index, time.Second), kerr.InvalidPartitions},
 		{"producing to an unknown partition", c.leader(first), c.produceRequest(unknown, 0), kerr.UnknownTopicOrPartition},
 		{"fetching from an unknown partition", c.leader(first), c.fetchRequest(unknown, 0), kerr.UnknownTopicOrPartition},
-		{"listing offsets of an unknown partition", c.leader(first), client.ListOffset(unknown, client.Latest, -1), kerr.UnknownTopicOrPartition},
+		{"listing offsets of an unknown partition", c.leader(first), kafka.ListOffsetsRequest(unknown, kafka.LatestTimestamp, -1), kerr.UnknownTopicOrPartition},
 		{"electing a leader of an unknown partition", c.anyBroker,
 			kafka.ElectRequest(unknown, kafka.Preferred, time.Second), kerr.UnknownTopicOrPartition},
 		{"fetching beyond the log end", c.leader(first), c.fetchRequest(first, c.endOffsets[0]+1), kerr.OffsetOutOfRange},

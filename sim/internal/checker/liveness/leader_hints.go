@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // The first versions of Produce and Fetch whose responses name the current leader
@@ -26,7 +26,7 @@ func (c *Prober) checkLeaderHints() {
 	c.AwaitAssignment()
 	p := c.partition(0)
 	leader := c.assignment[0][0]
-	c.AwaitOffset(p, client.Latest, c.endOffsets[0]) // lets the client learn the topic id
+	c.AwaitOffset(p, kafka.LatestTimestamp, c.endOffsets[0]) // lets the client learn the topic id
 	for _, n := range c.Nodes {
 		if n == metadata.NodeID(leader) {
 			continue

@@ -21,7 +21,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -33,13 +32,13 @@ import (
 // send no more checked requests.
 type Prober struct {
 	Kernel  *kernel.Kernel
-	Cluster *client.Cluster
+	Cluster *kafka.Cluster
 	// Wait runs the simulation until done returns true or the limit has passed, and reports
 	// whether done returned true.
 	Wait    func(limit time.Duration, done func() bool) bool
 	Violate func(check, format string, args ...any)
-	Watch   client.Watcher    // the replication checker, which must be told of record deletions
-	Topic   client.NewTopic   // name and settings of the probe's topic; the group has the same name
+	Watch   kafka.Watcher     // the replication checker, which must be told of record deletions
+	Topic   kafka.NewTopic    // name and settings of the probe's topic; the group has the same name
 	Nodes   []metadata.NodeID // the nodes that are running
 	Wall    record.Timestamp  // timestamp of offset 0; each later offset adds 1 ms
 	Limit   time.Duration     // deadline of each check while a node is down
@@ -89,7 +88,7 @@ func (c *Prober) checkDeadline() time.Duration {
 var errNotYet = errors.New("condition not met")
 
 // route sends a request to a broker that can serve it.
-type route func(kmsg.Request, client.Answer)
+type route func(kmsg.Request, kafka.Callback)
 
 func (c *Prober) group() string { return c.Topic.Name }
 
@@ -97,18 +96,18 @@ func (c *Prober) partition(i int) history.Partition {
 	return history.Partition{Topic: c.Topic.Name, Index: int32(i)}
 }
 
-func (c *Prober) anyBroker(req kmsg.Request, callback client.Answer) { c.Cluster.Ask(req, callback) }
+func (c *Prober) anyBroker(req kmsg.Request, callback kafka.Callback) { c.Cluster.Send(req, callback) }
 
-func (c *Prober) coordinator(req kmsg.Request, callback client.Answer) {
-	c.Cluster.AskCoordinator(c.group(), req, callback)
+func (c *Prober) coordinator(req kmsg.Request, callback kafka.Callback) {
+	c.Cluster.SendToCoordinator(c.group(), req, callback)
 }
 
 func (c *Prober) leader(p history.Partition) route {
-	return func(req kmsg.Request, callback client.Answer) { c.Cluster.AskLeader(p, nil, req, callback) }
+	return func(req kmsg.Request, callback kafka.Callback) { c.Cluster.SendToLeader(p, nil, req, callback) }
 }
 
 func (c *Prober) node(n metadata.NodeID) route {
-	return func(req kmsg.Request, callback client.Answer) { c.Cluster.AskNode(int(n)-1, req, callback) }
+	return func(req kmsg.Request, callback kafka.Callback) { c.Cluster.SendToNode(int(n)-1, req, callback) }
 }
 
 // eventually sends req until check accepts the response. It retries retriable errors until
@@ -128,7 +127,7 @@ func eventually[R kmsg.Response](c *Prober, description string, send route, req 
 				err = check(resp.(R))
 			}
 			inFlight = false
-			timedOut := errors.Is(err, client.ErrNoAnswer) && c.allNodesUp() && c.Kernel.Now().Sub(sentAt) >= ClientTimeout
+			timedOut := errors.Is(err, kafka.ErrNoResponse) && c.allNodesUp() && c.Kernel.Now().Sub(sentAt) >= ClientTimeout
 			done = err == nil || timedOut || !isRetriable(err)
 			if !done {
 				c.invalidateLeaders()
@@ -150,7 +149,7 @@ func eventually[R kmsg.Response](c *Prober, description string, send route, req 
 		return
 	}
 	c.failed = true
-	c.Violate("requests succeed on a healthy cluster", "%s: %v", description, cmp.Or(err, client.ErrNoAnswer))
+	c.Violate("requests succeed on a healthy cluster", "%s: %v", description, cmp.Or(err, kafka.ErrNoResponse))
 }
 
 // invalidateLeaders drops the client's cached partition leaders and group coordinator.
@@ -163,7 +162,7 @@ func (c *Prober) invalidateLeaders() {
 }
 
 func isRetriable(err error) bool {
-	return errors.Is(err, errNotYet) || errors.Is(err, client.ErrNoAnswer) || errors.Is(err, client.ErrNotSent) || kerr.IsRetriable(err)
+	return errors.Is(err, errNotYet) || errors.Is(err, kafka.ErrNoResponse) || errors.Is(err, kafka.ErrNotSent) || kerr.IsRetriable(err)
 }
 
 // errorFor converts an error code to an error. Tolerated codes count as success: a retry

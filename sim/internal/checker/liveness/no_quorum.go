@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
@@ -52,7 +51,7 @@ func (c *Prober) CheckWithoutQuorum(n metadata.NodeID) {
 	c.Watch.Deleting(first, c.endOffsets[0])
 
 	requests := []kmsg.Request{
-		kmsg.NewPtrMetadataRequest(), autoCreate, findCoordinator, client.DescribeQuorum(),
+		kmsg.NewPtrMetadataRequest(), autoCreate, findCoordinator, kafka.DescribeQuorumRequest(),
 		kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrListGroupsRequest(),
 		createTopic, deleteTopic, deleteRecords, produce,
 		kafka.GrowRequest(topic, 100, requestTimeout),

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
@@ -44,7 +43,7 @@ func (c *Prober) CheckBalancedPlacement() {
 
 func (c *Prober) rack(n metadata.NodeID) string {
 	if c.Racks == nil {
-		return client.Rack(int(n) - 1)
+		return kafka.Rack(int(n) - 1)
 	}
 	return c.Racks[n]
 }
@@ -99,7 +98,7 @@ func (c *Prober) CheckSmallTopicPlacement() {
 	describe := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	describe.ResponsePartitionLimit = 100
 	for i := range 16 {
-		t := client.NewTopic{Name: fmt.Sprintf("%s.%d", c.Topic.Name, i), Partitions: 1, Replication: 1}
+		t := kafka.NewTopic{Name: fmt.Sprintf("%s.%d", c.Topic.Name, i), Partitions: 1, Replication: 1}
 		create.Topics = append(create.Topics, t.Request().Topics...)
 		remove.Topics = append(remove.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &t.Name})
 		remove.TopicNames = append(remove.TopicNames, t.Name)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -45,11 +44,11 @@ func (c *Prober) RunRandomProbes() {
 // the log end. It repeats the first after deleting all but the last record. The record at offset n has
 // the timestamp c.Wall+n. An expected offset of -1 means "not found".
 func (c *Prober) checkTimestampLookup() {
-	c.AwaitOffset(c.partition(0), client.Greatest, c.endOffsets[0]-1)
+	c.AwaitOffset(c.partition(0), kafka.MaxTimestamp, c.endOffsets[0]-1)
 	c.AwaitOffset(c.partition(0), c.Wall+record.Timestamp(c.endOffsets[0]-2), c.endOffsets[0]-2)
 	c.AwaitOffset(c.partition(0), c.Wall+record.Timestamp(c.endOffsets[0]), -1)
 	c.DeleteRecords()
-	c.AwaitOffset(c.partition(0), client.Greatest, c.endOffsets[0]-1)
+	c.AwaitOffset(c.partition(0), kafka.MaxTimestamp, c.endOffsets[0]-1)
 }
 
 // CheckGroupOffsets commits offsets for the probe's group, fetches them, and deletes the group.
@@ -99,7 +98,7 @@ func (c *Prober) DeleteRecords() {
 		got := &r.Topics[0].Partitions[0]
 		return expectEqual(got.ErrorCode, got.LowWatermark, int64(start))
 	})
-	c.AwaitOffset(c.partition(0), client.Earliest, start)
+	c.AwaitOffset(c.partition(0), kafka.EarliestTimestamp, start)
 }
 
 func deleteRecordsRequest(p history.Partition, below record.Offset) *kmsg.DeleteRecordsRequest {
@@ -183,9 +182,9 @@ func (c *Prober) Commit() {
 // awaitCommitted waits until OffsetFetch returns the given offset for partition i. An offset of -1 means
 // that none is committed.
 func (c *Prober) awaitCommitted(i int32, offset int64) {
-	req := client.FetchOffset(c.group(), c.partition(int(i)))
+	req := kafka.OffsetFetchRequest(c.group(), c.partition(int(i)))
 	eventually(c, "fetch a committed offset", c.coordinator, req, func(r *kmsg.OffsetFetchResponse) error {
-		got, _, errorCode, ok := client.CommittedIn(r)
+		got, _, errorCode, ok := kafka.DecodeOffsetFetch(r)
 		if errorCode == 0 && (!ok || got != offset) {
 			return notYet(got, offset)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/linearizability/history"
-	"github.com/pawlbroker/pawl/sim/client"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -113,7 +112,7 @@ func (c *Prober) Write() {
 		c.appendTo(i)
 		c.read(i)
 		c.endOffsets[i] += batchRecords
-		c.AwaitOffset(c.partition(i), client.Latest, c.endOffsets[i])
+		c.AwaitOffset(c.partition(i), kafka.LatestTimestamp, c.endOffsets[i])
 	}
 }
 
@@ -178,7 +177,7 @@ func (c *Prober) read(i int) {
 // timestamp.
 func (c *Prober) AwaitOffset(p history.Partition, timestamp record.Timestamp, offset record.Offset) {
 	description := "the offset of " + strconv.Itoa(int(timestamp)) + " in " + p.String()
-	eventually(c, description, c.leader(p), client.ListOffset(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
+	eventually(c, description, c.leader(p), kafka.ListOffsetsRequest(p, timestamp, -1), func(r *kmsg.ListOffsetsResponse) error {
 		got := &r.Topics[0].Partitions[0]
 		return expectEqual(got.ErrorCode, got.Offset, int64(offset))
 	})

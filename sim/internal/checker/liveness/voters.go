@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/sim/client"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 )
 
 // voter identifies a member of the metadata quorum by its node and data directory.
@@ -44,7 +44,7 @@ func (c *Prober) RemoveAndAddVoter() {
 // DescribeQuorum that includes directory ids.
 func (c *Prober) voters() (list []voter) {
 	for _, n := range c.Nodes {
-		eventually(c, "describe the voters", c.node(n), client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+		eventually(c, "describe the voters", c.node(n), kafka.DescribeQuorumRequest(), func(r *kmsg.DescribeQuorumResponse) error {
 			p, err := quorumState(r)
 			for _, v := range p.CurrentVoters {
 				if r.Version >= 2 {
@@ -67,7 +67,7 @@ func (c *Prober) requireVoters(voters []voter) {
 	for _, v := range voters {
 		want = append(want, v.node)
 	}
-	eventually(c, "the voter set is as requested", c.anyBroker, client.DescribeQuorum(), func(r *kmsg.DescribeQuorumResponse) error {
+	eventually(c, "the voter set is as requested", c.anyBroker, kafka.DescribeQuorumRequest(), func(r *kmsg.DescribeQuorumResponse) error {
 		p, err := quorumState(r)
 		var got []int32
 		for _, v := range p.CurrentVoters {

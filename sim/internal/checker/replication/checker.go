@@ -44,13 +44,8 @@ type Checker struct {
 	// Exempt holds the exemptions of the run, for all checkers.
 	Exempt *exempt.Set
 
-	// Deprecated: Use Exempt. Only a checker from NewWithFlags reads these flags.
-	Beyond, Rotten, Dropped, Gone, ReadErrors bool
-	// Damage has the corruption that a single node has reported for each partition. A checker from NewWithFlags lets
-	// those partitions lose records.
+	// Damage has the corruption that a single node has reported for each partition.
 	Damage map[history.Partition]string
-	// Deprecated: Use FileChanged.
-	Changed []string
 
 	// Unclean counts unclean leader elections.
 	Unclean int64
@@ -72,7 +67,7 @@ func New(nodes int) *Checker {
 	model := newClusterModel(c, nodes)
 	remotes := map[storage.LogID]*remoteModel{}
 	c.clusterModel = model
-	c.faultTracker = &faultTracker{clusterModel: model, damage: c.Damage, gone: &c.Gone}
+	c.faultTracker = &faultTracker{clusterModel: model, damage: c.Damage}
 	c.groupChecker = &groupChecker{
 		clusterModel: model, offsetsTopics: map[metadata.TopicID]bool{}, replays: map[storage.LogID]*groupReplays{},
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
@@ -309,7 +308,7 @@ func TestEachCheckerFails(t *testing.T) {
 				t.Fatal(err)
 			}
 			f.leader.last.logEnd = 1
-			f.checkGroupShard(f.leader, coordinator.ShardStatus{Log: id, Groups: shard})
+			f.checkGroupShard(f.leader, id, 0, shard)
 		}},
 	} {
 		f := newFixture(id, p)
@@ -360,10 +359,12 @@ func TestWrongBaseOffsetIsExcusedOnlyByCorruption(t *testing.T) {
 		{"moved, and another log has changed", other, at(14, "a"), true, true},
 		{"another batch", id, at(14, "b"), true, true},
 	} {
-		c := NewWithFlags(1)
+		c := New(1)
 		c.logIDs[p] = id
 		c.partitionModel(id).eras[0].committed = []batchEntry{newBatchEntry(at(15, "a"))}
-		c.Changed = []string{"logs/" + tc.changed.String() + ".00000000000000000000.0.log"}
+		c.nodes[0].newReplica(id, p.Topic, 0)
+		c.nodes[0].newReplica(other, "other", 0)
+		c.FileChanged(0, "logs/"+tc.changed.String()+".00000000000000000000.0.log")
 		if accepted := c.Served(p, tc.b); accepted != tc.accepted || (c.First() != nil) != tc.violation {
 			t.Errorf("%s: taken %t, %+v", tc.what, accepted, c.First())
 		}
@@ -494,27 +495,22 @@ func TestTopicInTheTrashKeepsItsModelWhenANodeLoadsIt(t *testing.T) {
 	}
 }
 
-func TestDeprecatedFlagsExcuseOnlyForTheirCallers(t *testing.T) {
+func TestLossWithoutAnExemptionIsAViolation(t *testing.T) {
 	p := history.Partition{Topic: "log"}
-	gone, dropped := func(c *Checker) { c.Gone = true }, func(c *Checker) { c.Dropped = true }
-	damage := func(c *Checker) { c.Damage[p] = "wrong CRC" }
-	for i, test := range []struct{ flag, fail func(*Checker) }{
-		{gone, func(c *Checker) { c.Ends(p, 1, 0) }},
-		{gone, func(c *Checker) { c.ListedStart(p, false, 0, 1) }},
-		{damage, func(c *Checker) { c.Ends(p, 1, 0) }},
-		{damage, func(c *Checker) { c.OutOfRange(p, 0) }},
-		{damage, func(c *Checker) { c.Missed(p, "wrong offset") }},
-		{damage, func(c *Checker) { c.Refused(p, "out of order") }},
-		{dropped, func(c *Checker) { c.JobDone(0, job.Result{Job: job.Scrub{}, Err: &storage.DamageError{}}) }},
-		{dropped, func(c *Checker) { c.JobDone(0, job.Result{Job: job.Inspect{}, Err: &storage.DamageError{}}) }},
+	for i, fail := range []func(*Checker){
+		func(c *Checker) { c.Ends(p, 1, 0) },
+		func(c *Checker) { c.ListedStart(p, false, 0, 1) },
+		func(c *Checker) { c.OutOfRange(p, 0) },
+		func(c *Checker) { c.Missed(p, "wrong offset") },
+		func(c *Checker) { c.Refused(p, "out of order") },
+		func(c *Checker) { c.JobDone(0, job.Result{Job: job.Scrub{}, Err: &storage.DamageError{}}) },
+		func(c *Checker) { c.JobDone(0, job.Result{Job: job.Inspect{}, Err: &storage.DamageError{}}) },
 	} {
-		flagged, unflagged, current := NewWithFlags(1), NewWithFlags(1), New(1)
-		test.flag(flagged)
-		test.flag(current)
-		for j, c := range []*Checker{flagged, unflagged, current} {
-			if test.fail(c); (c.First() == nil) != (c == flagged) {
-				t.Errorf("case %d, checker %d: got %v", i, j, c.First())
-			}
+		c := New(1)
+		c.Damage[p] = "wrong CRC" // a report of corruption excuses nothing
+		fail(c)
+		if c.First() == nil {
+			t.Errorf("case %d: no violation", i)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (c *clientChecker) Severed(p history.Partition, offset record.Offset) {
 
 func (c *clientChecker) checkLostPosition(p history.Partition, offset record.Offset, exemptions ...exempt.Name) {
 	knownEnd := c.Known(p)
-	if offset <= knownEnd && offset >= c.deletableOffset(p) && !c.flags.damaged(p) && !c.Exempt.Excuses(exempt.Partition(p), exemptions...) {
+	if offset <= knownEnd && offset >= c.deletableOffset(p) && !c.Exempt.Excuses(exempt.Partition(p), exemptions...) {
 		c.Violate("an offset that was served is in range", "%s: %d is out of range, but clients saw offset %d and deleted only below %d",
 			p, offset, knownEnd, c.deletableOffset(p))
 	}
@@ -215,7 +215,7 @@ func (c *clientChecker) Known(p history.Partition) record.Offset { return c.clie
 // Ends checks the end offset that a leader returned. knownEnd is the result of Known when the
 // request was sent.
 func (c *clientChecker) Ends(p history.Partition, knownEnd, end record.Offset) {
-	if end < knownEnd && !c.flags.lost(p) && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift) {
+	if end < knownEnd && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift) {
 		c.Violate("no stale reads", "%s ends at %d, but clients already saw end offset %d", p, end, knownEnd)
 	}
 }
@@ -223,7 +223,7 @@ func (c *clientChecker) Ends(p history.Partition, knownEnd, end record.Offset) {
 // Missed is called when a lookup by timestamp has returned a wrong result. That is a violation unless corruption
 // or clock drift explains it.
 func (c *clientChecker) Missed(p history.Partition, problem string) {
-	if !c.flags.damaged(p) && !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.CorruptResponse) {
+	if !c.Exempt.Excuses(exempt.Partition(p), exempt.ClockDrift, exempt.CorruptResponse) {
 		c.Violate("timestamp lookups are correct", "%s: %s", p, problem)
 	}
 }

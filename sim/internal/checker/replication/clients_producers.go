@@ -22,7 +22,7 @@ func (c *clientChecker) Issued(id record.ProducerID, epoch record.ProducerEpoch)
 func (c *clientChecker) Refused(p history.Partition, problem string) {
 	*c.stats.refusals++
 	// Once a producer has expired, a delayed retry can set its sequence back.
-	if !c.flags.damaged(p) && !c.excusesExpiry(c.logIDs[p], p) {
+	if !c.excusesExpiry(c.logIDs[p], p) {
 		c.Violate("in-order sequences are accepted", "%s: %s", p, problem)
 	}
 }

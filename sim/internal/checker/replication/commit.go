@@ -237,7 +237,7 @@ func (c *commitChecker) checkElectableStarts(id storage.LogID, p history.Partiti
 		if log := &node.replica(id).log; log.startLowered && len(log.entries) <= 1 {
 			skip = skip || part.Quorum.MaxBehind > 0 && member != part.Leader && member != part.Quorum.Leader
 		}
-		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start && !c.flags.damaged(p) {
+		if actual := c.remote.LogStart(node.index(), id); !skip && actual < start {
 			c.Violate("deleted records stay deleted", "%s: node %d is electable with log start %d, but clients saw log start %d; %v",
 				p, member, actual, start, part)
 		}

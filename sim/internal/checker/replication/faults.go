@@ -15,7 +15,6 @@ import (
 type faultTracker struct {
 	*clusterModel
 	damage map[history.Partition]string // Checker.Damage
-	gone   *bool                        // Checker.Gone
 }
 
 // ProcessExited records that a node's process has exited.
@@ -165,7 +164,6 @@ func (c *faultTracker) handleCorruptionReport(replica *replicaState, problem str
 
 func (c *faultTracker) noteLostReplica(replica *replicaState) {
 	if !c.isSingleNode() && c.noIntactCandidate(replica) {
-		*c.gone = true
 		c.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(replica.name()))
 	}
 }

@@ -95,7 +95,7 @@ func (c *fileChecker) checkRepairResult(node *nodeState, result job.Result) {
 	case job.Inspect, job.ReadCopy:
 		// These jobs only read: Inspect to locate corruption, and ReadCopy to supply batches for another replica's
 		// repair. They may also find bytes missing that were never synced.
-		if isCorruption(result.Err) && !node.mayHaveLostUnsynced() && !c.flags.dropped() &&
+		if isCorruption(result.Err) && !node.mayHaveLostUnsynced() &&
 			!c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles, exempt.ReadError) {
 			c.Violate("no spurious corruption", "node %d: %v: %v", node.id, j, result.Err)
 		}

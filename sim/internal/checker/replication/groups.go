@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/coordinator"
 	"github.com/pawlbroker/pawl/broker/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
@@ -52,7 +51,7 @@ func (c *groupChecker) recordGroupRecords(log *logModel, j job.Append) {
 // CheckGroups checks the group shards that a node serves. Each must equal a replay of its log up
 // to the log end: a shard replays its own records at once, and stops serving if their
 // append fails. Unless all is set, it checks only the shards whose log end has changed.
-func (c *groupChecker) CheckGroups(nodeIndex int, co *coordinator.Coordinator, all bool) {
+func (c *groupChecker) CheckGroups(nodeIndex int, shards func(func(storage.LogID, record.LeaderEpoch, *group.Shard)), all bool) {
 	node := c.nodes[nodeIndex]
 	hasChanged := func(replica *replicaState) bool {
 		return replica.process.isLeader && replica.process.groupsCheckedAt != replica.last.logEnd
@@ -60,18 +59,18 @@ func (c *groupChecker) CheckGroups(nodeIndex int, co *coordinator.Coordinator, a
 	if !all && !slices.ContainsFunc(node.offsetsReplicas, hasChanged) {
 		return
 	}
-	co.ActiveShards(func(status coordinator.ShardStatus) {
-		replica := node.replica(status.Log)
+	shards(func(log storage.LogID, epoch record.LeaderEpoch, shard *group.Shard) {
+		replica := node.replica(log)
 		if all || replica.process.groupsCheckedAt != replica.last.logEnd {
 			replica.process.groupsCheckedAt = replica.last.logEnd
-			c.checkGroupShard(replica, status)
+			c.checkGroupShard(replica, log, epoch, shard)
 		}
 	})
 }
 
 // checkGroupShard compares the state hash (Sum) of one shard with that of a replay of its log.
-func (c *groupChecker) checkGroupShard(replica *replicaState, status coordinator.ShardStatus) {
-	if !replica.process.isLeader || replica.last.epoch != status.Epoch {
+func (c *groupChecker) checkGroupShard(replica *replicaState, log storage.LogID, epoch record.LeaderEpoch, shard *group.Shard) {
+	if !replica.process.isLeader || replica.last.epoch != epoch {
 		return // the coordinator has not seen the leader change yet
 	}
 	inFlight, chain, ok := replica.inFlightToEnd()
@@ -82,19 +81,19 @@ func (c *groupChecker) checkGroupShard(replica *replicaState, status coordinator
 		return
 	}
 	*c.stats.replayed++
-	replays := c.replays[status.Log]
+	replays := c.replays[log]
 	if replays == nil {
 		replays = &groupReplays{stateHashes: map[uint64]uint64{}}
-		c.replays[status.Log] = replays
+		c.replays[log] = replays
 	}
 	want, ok := replays.stateHashes[chain]
 	if !ok {
 		want = replays.replay(slices.Concat(replica.log.entries, inFlight), chain)
 		replays.stateHashes[chain] = want
 	}
-	if got := status.Groups.Sum(); got != want {
+	if got := shard.Sum(); got != want {
 		c.Violate("group state matches its log", "%s on node %d in epoch %d at %d: %#x, but replay gives %#x",
-			replica.name(), replica.node.id, status.Epoch, replica.last.logEnd, got, want)
+			replica.name(), replica.node.id, epoch, replica.last.logEnd, got, want)
 	}
 }
 

@@ -160,7 +160,7 @@ func (c *jobChecker) JobDone(nodeIndex int, result job.Result) {
 	switch result.Job.(type) {
 	case job.ReadBatches: // it reads for a move between directories, which may have been cancelled
 	case job.Scrub, job.FindExpired, job.SetAside: // these may leave a corrupt log in service
-		if isCorruption(result.Err) && !c.flags.dropped() && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
+		if isCorruption(result.Err) && !c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles) {
 			c.Violate("the scrub reports only real corruption", "node %d: %v", node.id, result.Err)
 		}
 	case job.Inspect, job.ReadCopy, job.Patch, job.SwapRewrite: // the steps of a repair

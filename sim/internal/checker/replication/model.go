@@ -15,7 +15,6 @@ import (
 // clusterModel is the state that all checkers share: the models of the nodes and partitions. It checks nothing.
 type clusterModel struct {
 	*violations
-	flags  deprecatedFlags
 	Host   *Host
 	Exempt *exempt.Set
 	meta   *metalog.Checker

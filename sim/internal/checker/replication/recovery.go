@@ -215,7 +215,7 @@ func (c *recoveryChecker) checkAcknowledgedLogsExist(node *nodeState, dir job.Di
 			return log.ID.Partition == p.Index && node.replica(log.ID).topic == p.Topic
 		})
 		acked := c.clients.Known(p)
-		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] && !c.flags.damaged(p) {
+		if acked > 0 && !present && node.replica(c.logIDs[p]).dir == dir && !c.unsyncedAllowed[p] {
 			c.Violate("acknowledged records survive a crash", "%s is gone; acknowledged was %d", p, acked)
 		}
 	}

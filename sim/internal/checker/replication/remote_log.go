@@ -259,7 +259,7 @@ func (c *remoteChecker) ListedStart(p history.Partition, local bool, offset, atL
 	if local {
 		atMost = max(atMost, c.uploadedEnd(c.logIDs[p]))
 	}
-	if (offset < atLeast || offset > atMost) && !c.flags.lost(p) {
+	if offset < atLeast || offset > atMost {
 		c.Violate(CheckTierOffsets, "a start offset is wrong: %s has %d, want %d to %d; local: %t", p, offset, atLeast, atMost, local)
 	}
 }

@@ -99,7 +99,7 @@ func (c *remoteChecker) checkNewObject(id storage.LogID, r *remoteModel, o remot
 		return liveObject{}
 	}
 	for _, b := range contents.Batches {
-		if b.NextOffset() <= c.clients.deletableOffset(r.name) || c.flags.lost(r.name) {
+		if b.NextOffset() <= c.clients.deletableOffset(r.name) {
 			continue
 		}
 		check, problem := checkNameObjectRecords, c.differsFromCommitted(id, b)

@@ -1,4 +1,4 @@
-package coordinator
+package groupnode
 
 import (
 	"errors"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/internal/scripttest"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
@@ -27,7 +28,7 @@ var topicID = metadata.TopicID{7}
 // story is a coordinator and the log of its only partition, which has no other writer.
 type story struct {
 	t     *testing.T
-	c     *Coordinator
+	c     *coordination.Runtime
 	image metadata.Image
 	now   time.Duration
 	seq   uint64
@@ -36,13 +37,18 @@ type story struct {
 	sb    strings.Builder
 }
 
+func newRuntime(cfg group.Config) *coordination.Runtime {
+	limits := coordination.Config{Timeout: 5 * time.Second, LoadBytes: 5 << 20, RetryDelay: loadRetryDelay}
+	return coordination.New(group.Definition(cfg, rand.New(rand.NewPCG(1, 2))), limits, 1)
+}
+
 func TestStories(t *testing.T) {
 	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &story{t: t, calls: map[string]uint64{}}
-		s.c = New(DefaultConfig(), 1, rand.New(rand.NewPCG(1, 2)))
+		s.c = newRuntime(group.DefaultConfig())
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.sb.Reset()
-			var out Out
+			var out coordination.Out
 			s.command(d, &out)
 			s.print(&out)
 			return s.sb.String()
@@ -54,7 +60,7 @@ func (s *story) at() group.Moment {
 	return group.Moment{Now: clock.Instant(s.now), Wall: record.Timestamp(1_000_000 + s.now.Milliseconds())}
 }
 
-func (s *story) command(d *datadriven.TestData, out *Out) {
+func (s *story) command(d *datadriven.TestData, out *coordination.Out) {
 	num := func(key string, value int64) int64 {
 		d.MaybeScanArgs(s.t, key, &value)
 		return value
@@ -75,39 +81,40 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 	case "delete-topic":
 		s.apply([]metadata.Record{&metadata.RemoveTopic{ID: topicID}}, out)
 	case "lease":
-		s.c.Lease(clock.Instant(s.now+time.Duration(num("ms", 500))*time.Millisecond), s.at(), out)
+		s.c.SetLeaseEnd(clock.Instant(s.now+time.Duration(num("ms", 500))*time.Millisecond), s.at(), out)
 	case "pass":
 		s.pass(time.Duration(num("ms", 0))*time.Millisecond, out)
 	case "fetched": // completes a fetch of the committed log
 		end := int64(len(s.log))
 		from := num("from", 0)
-		f := Fetched{Start: record.Offset(num("start", 0)), Committed: record.Offset(num("committed", end)), End: record.Offset(num("end", end))}
+		f := coordination.ReadResult{Start: record.Offset(num("start", 0)), Committed: record.Offset(num("committed", end)), End: record.Offset(num("end", end))}
 		if int64(f.Committed) > from {
 			f.Region.Len = int64(f.Committed) - from
 		}
-		s.c.Fetched(s.calls["fetch"], f, s.error(d), s.at(), out)
+		s.c.ReadDone(s.calls["fetch"], f, s.error(d), s.at(), out)
 	case "loaded":
 		to := num("to", int64(len(s.log)))
 		var some []codec.Entry
 		if err := s.error(d); err == nil {
 			some = s.log[num("from", 0):to]
 		}
-		s.c.Loaded(s.out("load"), some, s.error(d), s.at(), out)
+		seq := s.calls["load"]
+		s.c.LoadDone(seq, job.Result{Job: job.Load{Ticket: job.Ticket(seq)}, Records: some, Err: s.error(d)}, s.at(), out)
 	case "appended":
 		seq := uint64(num("seq", int64(s.calls["append"])))
-		s.c.Appended(seq, s.error(d), s.at(), out)
-	case "failed":
-		s.c.Failed(s.calls[d.CmdArgs[0].Key], errors.New("gone"), s.at(), out)
+		s.c.AppendDone(seq, s.error(d), s.at(), out)
+	case "failed": // fails a fetch
+		s.c.ReadDone(s.calls["fetch"], coordination.ReadResult{}, errors.New("gone"), s.at(), out)
 	case "batches": // sets the batch size limit
-		cfg := DefaultConfig()
-		cfg.Group.MaxRecordBytes = int(num("bytes", 0))
+		cfg := group.DefaultConfig()
+		cfg.MaxRecordBytes = int(num("bytes", 0))
 		// The limit is the higher of MaxRecordBytes and the topic's max.message.bytes.
-		broker, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "message.max.bytes", Value: fmt.Sprint(cfg.Group.MaxRecordBytes)}})
+		broker, err := metadata.NewBrokerConfig([]metadata.Config{{Name: "message.max.bytes", Value: fmt.Sprint(cfg.MaxRecordBytes)}})
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		cfg.Group.Broker = broker
-		s.c = New(cfg, 1, rand.New(rand.NewPCG(1, 2)))
+		cfg.Broker = broker
+		s.c = newRuntime(cfg)
 	case "delete":
 		req := kmsg.NewPtrDeleteGroupsRequest()
 		req.Groups = []string{s.group(d)}
@@ -150,8 +157,6 @@ func (s *story) command(d *datadriven.TestData, out *Out) {
 	}
 }
 
-func (s *story) out(call string) (ticket job.Ticket) { return job.Ticket(s.calls[call]) }
-
 func (s *story) group(d *datadriven.TestData) string {
 	g := "g"
 	d.MaybeScanArgs(s.t, "group", &g)
@@ -175,7 +180,7 @@ func (s *story) error(d *datadriven.TestData) error {
 	return errors.New(name)
 }
 
-func (s *story) apply(records []metadata.Record, out *Out) {
+func (s *story) apply(records []metadata.Record, out *coordination.Out) {
 	next, delta, err := metadata.Apply(s.image, s.image.Offset()+1, records)
 	if err != nil {
 		s.t.Fatal(err)
@@ -184,12 +189,12 @@ func (s *story) apply(records []metadata.Record, out *Out) {
 	s.c.SetImage(next, delta, s.at(), out)
 }
 
-func (s *story) ask(req kmsg.Request, out *Out) {
+func (s *story) ask(req kmsg.Request, out *coordination.Out) {
 	s.seq++
-	s.c.Request(wire.Caller{Conn: 1, Seq: s.seq}, &wire.Request{Body: req, Peer: wire.NoPeer}, s.at(), out)
+	s.c.HandleRequest(wire.Caller{Conn: 1, Seq: s.seq}, &wire.Request{Body: req, Peer: wire.NoPeer}, s.at(), out)
 }
 
-func (s *story) pass(d time.Duration, out *Out) {
+func (s *story) pass(d time.Duration, out *coordination.Out) {
 	until := s.now + d
 	for next := s.c.NextWake(); next <= clock.Instant(until); next = s.c.NextWake() {
 		s.now = max(s.now, time.Duration(next))
@@ -199,8 +204,8 @@ func (s *story) pass(d time.Duration, out *Out) {
 }
 
 // print prints the coordinator's output, and adds its appends to the log.
-func (s *story) print(out *Out) {
-	for _, f := range out.Fetches {
+func (s *story) print(out *coordination.Out) {
+	for _, f := range out.Reads {
 		s.calls["fetch"] = f.Seq
 		fmt.Fprintf(&s.sb, "fetch partition=%d epoch=%d from=%d\n", f.Index, f.Epoch, f.From)
 	}
