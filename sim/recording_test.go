@@ -15,13 +15,13 @@ import (
 // TestRecordedNodesDecideTheSameAgain has every process of some runs recorded, and
 // replayed without the world that it was in.
 func TestRecordedNodesDecideTheSameAgain(t *testing.T) {
-	all, err := swarm.ParseFaults("all")
-	if err != nil {
-		t.Fatal(err)
-	}
 	events := 0
 	for seed := range uint64(6) {
-		w := newWorld(plan.Of(seed, swarm.Draw(seed, int(1+seed%4), time.Second, all)))
+		cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: int(1 + seed%4), Duration: time.Second, Faults: "all"}.Config(seed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := newWorld(plan.Of(seed, cfg))
 		var recordings []*bytes.Buffer
 		w.cluster.NewNode = func(cfg broker.Config, env broker.Env) cluster.Node {
 			b := &bytes.Buffer{}

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -72,22 +71,4 @@ func (c Config) String() string {
 		out = append(out, f.name+"="+strconv.FormatInt(*f.value, 10))
 	}
 	return strings.Join(out, " ")
-}
-
-// ParseConfig parses the output of String. Omitted fields keep their defaults.
-func ParseConfig(text string) (Config, error) {
-	c := DefaultConfig()
-	for _, word := range strings.Fields(text) {
-		name, value, _ := strings.Cut(word, "=")
-		err := errors.New("unknown field")
-		for _, f := range c.fields() {
-			if f.name == name {
-				*f.value, err = strconv.ParseInt(value, 10, 64)
-			}
-		}
-		if err != nil {
-			return Config{}, fmt.Errorf("storage config: %q: %w", word, err)
-		}
-	}
-	return c, c.Validate()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/storage/record"
@@ -133,16 +134,11 @@ func FuzzLogRecord(f *testing.F) {
 	})
 }
 
-func TestConfigPrintsAndParses(t *testing.T) {
-	c := Config{LargeAppend: 5, JournalFileBytes: 2048, JournalGrowBytes: 0, IndexIntervalBytes: 7}
-	got, err := ParseConfig(c.String())
-	if err != nil || got != c {
-		t.Fatalf("%v, %v", got, err)
-	}
-	for _, bad := range []string{"nonsense=1", "large-append=x", "large-append=0"} {
-		if _, err := ParseConfig(bad); err == nil {
-			t.Fatalf("%q is taken", bad)
-		}
+func TestConfigOutOfRangeIsRejected(t *testing.T) {
+	c := DefaultConfig()
+	c.LargeAppend = 0
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "large-append=0") {
+		t.Errorf("got %v", err)
 	}
 }
 

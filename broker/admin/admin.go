@@ -4,7 +4,6 @@ package admin
 
 import (
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 
@@ -41,12 +40,6 @@ func loginRequired(c Config, b *standalone.Broker) bool {
 // isControllerOnly reports whether the node is a dedicated controller or has no client listener.
 func isControllerOnly(b *standalone.Broker) bool {
 	return b.Identity().Role == metadata.ControllerRole || len(b.Security().Listeners) == 0
-}
-
-// Handler serves the console, /metrics, /live, /ready, /safe-to-restart and /debug/pprof/
-// of a broker, with the default Config.
-func Handler(b *standalone.Broker) http.Handler {
-	return newSite(b, Config{}, newAuthority(b), slog.New(slog.DiscardHandler)).routes()
 }
 
 // routes returns the handler of pawl.http.listen.

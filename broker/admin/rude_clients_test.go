@@ -239,7 +239,8 @@ func (n *httpNode) start() {
 func awaitInSync(nodes []*httpNode) {
 	for _, n := range nodes {
 		eventually(n.t, func() error {
-			if reasons := n.NotReady() + strings.Join(n.UnsafeToRestart(1), ""); reasons != "" {
+			risks, _ := n.RestartEffects()
+			if reasons := n.NotReady() + strings.Join(risks, ""); reasons != "" {
 				return errors.New(reasons)
 			}
 			return nil

@@ -209,10 +209,10 @@ func TestHTTPSWithClientCertificates(t *testing.T) {
 		"ssl.truststore.location":            securitytest.File(t, ca.CertPEM()),
 		"listener.name.http.ssl.client.auth": "requested",
 	})
-	if _, err := Serve(f.broker, "127.0.0.1:0", Config{RequireLogin: true}, quiet); err == nil {
+	if _, err := Start(f.broker, Addresses{HTTP: "127.0.0.1:0"}, Config{RequireLogin: true}, quiet); err == nil {
 		t.Error("started although no login can succeed")
 	}
-	server, err := Serve(f.broker, "127.0.0.1:0", Config{TLS: true, RequireLogin: true}, quiet)
+	server, err := Start(f.broker, Addresses{HTTP: "127.0.0.1:0"}, Config{TLS: true, RequireLogin: true}, quiet)
 	f.check(err)
 	defer server.Close()
 	session := func(pair *securitytest.KeyPair) string {
@@ -222,7 +222,7 @@ func TestHTTPSWithClientCertificates(t *testing.T) {
 			cfg.Certificates = []tls.Certificate{{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}}
 		}
 		client := http.Client{Transport: &http.Transport{TLSClientConfig: cfg, DisableKeepAlives: true}}
-		resp, err := client.Get("https://" + server.Addr + "/api/v1/session")
+		resp, err := client.Get("https://" + server.HTTP + "/api/v1/session")
 		if err != nil {
 			return err.Error()
 		}
@@ -306,7 +306,7 @@ func TestCertificatesDoNotReplaceSASL(t *testing.T) {
 			settings["sasl.enabled.mechanisms"] = "SCRAM-SHA-256"
 		}
 		f := newFixture(t, c.listener, settings)
-		server, err := Serve(f.broker, "127.0.0.1:0", Config{TLS: true, RequireLogin: true}, quiet)
+		server, err := Start(f.broker, Addresses{HTTP: "127.0.0.1:0"}, Config{TLS: true, RequireLogin: true}, quiet)
 		if c.value == "none" {
 			if err == nil {
 				t.Error("started although no login can succeed")
@@ -314,8 +314,8 @@ func TestCertificatesDoNotReplaceSASL(t *testing.T) {
 			continue
 		}
 		f.check(err)
-		server.Close()
-		f.handler = server.Handler
+		t.Cleanup(func() { server.Close() })
+		f.handler = server.servers[0].Handler
 		w := f.do("GET", "session", "", func(r *http.Request) {
 			r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{ca.Issue("alice").Cert}}
 		})

@@ -38,20 +38,6 @@ var (
 	proxyListener    = listenerKind{"HTTP proxy", "records, for reading and writing"}
 )
 
-// Serve starts a broker's HTTP server on addr. The result's Addr has the port that was
-// bound, and its Close stops the server. See Start for the registry and the proxy.
-func Serve(b *standalone.Broker, addr string, cfg Config, log *slog.Logger) (*http.Server, error) {
-	s, err := openSite(b, cfg, log)
-	if err != nil {
-		return nil, err
-	}
-	go func() {
-		<-b.Done()
-		s.close()
-	}()
-	return s.listen(consoleListener, addr, s.routes())
-}
-
 // Addresses are the HTTP listeners of a node, as host:port. An empty one is off.
 type Addresses struct {
 	HTTP     string // pawl.http.listen

@@ -49,7 +49,7 @@ func reassignmentEffects(image metadata.Image, p *metadata.Partition, target []m
 }
 
 // checkFactor rejects lowering a replication factor below the topic's min.insync.replicas or, for an internal topic,
-// below the factor that AutoBalance would restore.
+// below the factor that TryAutoBalance would restore.
 func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
 	if err := d.checkFactorPolicy(t, from, to); err != nil {
 		return err

@@ -1,7 +1,7 @@
 package controller
 
 // A topic that is created without a replication factor follows the size of the cluster, unless the user has set a default.
-// It gets up to metadata.FullReplicas replicas, AutoBalance adds those that it lacks as brokers join, and a drain removes
+// It gets up to metadata.FullReplicas replicas, TryAutoBalance adds those that it lacks as brokers join, and a drain removes
 // those that no other broker can take. Choosing a factor for the topic ends all that.
 
 import (

@@ -61,15 +61,3 @@ func (v *View) Answer(req kmsg.Request) (kmsg.Response, bool) {
 	}
 	return h(v, req), true
 }
-
-// ForController reports whether only the active controller can handle a request.
-func ForController(req kmsg.Request) bool { return api.RouteOf(req) == api.Controller }
-
-// ErrorResponse is wire.ErrorResponse for requests to the controller. It returns nil for
-// other requests.
-func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
-	if !ForController(req) {
-		return nil
-	}
-	return wire.ErrorResponse(req, err)
-}

@@ -175,13 +175,9 @@ func (pl *planBuilder) planReplicationFactor(topic string, factor int) error {
 	return pl.planMoves(balance.Options{}, restoreLeaders)
 }
 
-// Balance handles the BalanceRequest that req carries. A rejected request has no records.
-func (c *Controller) Balance(image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage) Result {
-	res, _ := c.TryBalance(image, req, balanceReq, usage, &PlanTask{})
-	return res
-}
-
-// TryBalance is like Balance, but does only as much planning as task allows in one call. If done is
+// TryBalance handles the BalanceRequest that req carries. A rejected request has no records.
+//
+// It does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryBalance again.
 func (c *Controller) TryBalance(
 	image metadata.Image, req kmsg.Request, balanceReq *wire.BalanceRequest, usage balance.Usage, task *PlanTask,

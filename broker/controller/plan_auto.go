@@ -31,7 +31,7 @@ func grows(image metadata.Image, p *metadata.Partition) bool {
 	return ok && t.FollowsSize
 }
 
-// SizedTopicsCanGrow reports whether AutoBalance would try to add replicas to a topic that follows the cluster's size.
+// SizedTopicsCanGrow reports whether TryAutoBalance would try to add replicas to a topic that follows the cluster's size.
 func SizedTopicsCanGrow(image metadata.Image) bool {
 	if factor := grownFactor(image); factor > 1 {
 		for p := range image.AllPartitions() {
@@ -43,7 +43,7 @@ func SizedTopicsCanGrow(image metadata.Image) bool {
 	return false
 }
 
-// InternalTopicsCanGrow reports whether AutoBalance would try to add replicas to an
+// InternalTopicsCanGrow reports whether TryAutoBalance would try to add replicas to an
 // internal topic.
 func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
 	for _, name := range [...]string{metadata.ConsumerOffsets, metadata.TransactionState, metadata.ShareGroupState, metadata.Schemas} {
@@ -61,18 +61,14 @@ func (c *Controller) InternalTopicsCanGrow(image metadata.Image) bool {
 	return false
 }
 
-// AutoBalance plans the replica moves that need no request. Internal topics always grow to their configured
+// TryAutoBalance plans the replica moves that need no request. Internal topics always grow to their configured
 // replication factor, and so do the topics that follow the cluster's size.
 //
 // If continuous is set, it also replaces the replicas on unregistered nodes and on the
 // nodes in dead, which the caller considers permanently down, and evens out the load. Partitions for which
 // this is impossible stay as they are.
-func (c *Controller) AutoBalance(image metadata.Image, usage balance.Usage, continuous bool, dead []metadata.NodeID) Result {
-	res, _ := c.TryAutoBalance(image, usage, continuous, dead, &PlanTask{})
-	return res
-}
-
-// TryAutoBalance is like AutoBalance, but does only as much planning as task allows in one call. If done is
+//
+// It does only as much planning as task allows in one call. If done is
 // false there is no result: the caller calls task.Continue until it returns true, and then TryAutoBalance
 // again.
 func (c *Controller) TryAutoBalance(

@@ -39,7 +39,7 @@ func (t *PlanTask) Continue() bool {
 	return t.planner.Run(t.SliceSteps)
 }
 
-// plan returns the target replicas of each partition, as balance.Plan does, but computes only the next
+// plan returns the target replicas of each partition, but computes only the next
 // slice of the work. It returns errPlanPending if more remains.
 func (t *PlanTask) plan(nodes []balance.Node, partitions []balance.Partition, opts balance.Options) ([][]metadata.NodeID, error) {
 	// Discard the work done so far if the input is no longer the one that the planner began with.

@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
 )
 
 // A node that is not the controller sets the error in every field where Kafka does, in a
@@ -49,18 +51,15 @@ func TestErrorResponsesCoverEveryEntry(t *testing.T) {
 	}
 	for key := int16(0); key <= kmsg.MaxKey; key++ {
 		req := kmsg.RequestForKey(key)
-		if req == nil {
+		if req == nil || api.RouteOf(req) != api.Controller {
 			continue
 		}
 		for version := int16(0); version <= req.MaxVersion(); version++ {
 			req.SetVersion(version)
 			places := asked(req)
-			resp := ErrorResponse(req, metadata.ErrNotController)
-			if (resp != nil) != ForController(req) {
-				t.Fatalf("%s: refused: %t", kmsg.NameForKey(key), resp != nil)
-			}
+			resp := wire.ErrorResponse(req, metadata.ErrNotController)
 			if resp == nil {
-				continue
+				t.Fatalf("%s has no error response", kmsg.NameForKey(key))
 			}
 			again := resp.RequestKind().ResponseKind()
 			again.SetVersion(version)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
+	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
@@ -335,7 +336,7 @@ func TestEveryControllerRequestHasAHandler(t *testing.T) {
 		_, decides := c.Decide(v.Image, req, nil)
 		_, _, changes := v.ChangeVoters(req)
 		_, answers := v.Answer(req)
-		if want := decides || changes || key == int16(kmsg.DescribeQuorum) || key == int16(kmsg.UpdateFeatures); ForController(req) != want {
+		if want := decides || changes || key == int16(kmsg.DescribeQuorum) || key == int16(kmsg.UpdateFeatures); (api.RouteOf(req) == api.Controller) != want {
 			t.Errorf("%s: for the controller: %t, want %t", kmsg.NameForKey(key), !want, want)
 		}
 		if decides && answers {

@@ -32,7 +32,7 @@ func TestAuditLog(t *testing.T) {
 	client := connect("admin")
 	admin, alice := kadm.NewClient(client), kadm.NewClient(connect("alice"))
 	get := func(user, password, path string) {
-		req, _ := http.NewRequest(http.MethodGet, "http://"+n.http.Addr+path, nil)
+		req, _ := http.NewRequest(http.MethodGet, "http://"+n.http.HTTP+path, nil)
 		req.SetBasicAuth(user, password)
 		resp, err := http.DefaultClient.Do(req)
 		check(t, err)

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -70,7 +69,7 @@ type node struct {
 	t   *testing.T
 	cfg standalone.Config
 	*standalone.Broker
-	http *http.Server
+	http *admin.Servers
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -141,7 +140,7 @@ func (n *node) audited() (lines []map[string]any) {
 
 func (n *node) tryStart() (err error) {
 	if n.Broker, err = standalone.Start(n.cfg, slog.New(slog.NewJSONHandler(n, nil))); err == nil {
-		n.http, err = admin.Serve(n.Broker, "127.0.0.1:0", admin.Config{TLS: n.cfg.Security["pawl.http.tls"] != ""}, n.Logger())
+		n.http, err = admin.Start(n.Broker, admin.Addresses{HTTP: "127.0.0.1:0"}, admin.Config{TLS: n.cfg.Security["pawl.http.tls"] != ""}, n.Logger())
 	}
 	return err
 }

@@ -184,7 +184,7 @@ func TestBarredAddressHasNoConsole(t *testing.T) {
 	start(nodes...)
 	awaitReady(nodes...)
 	for path, want := range map[string]int{"/api/v1/topics": 403, "/debug/pprof/": 403, "/ready": 200, "/metrics": 200} {
-		resp, err := http.Get("http://" + nodes[0].http.Addr + path)
+		resp, err := http.Get("http://" + nodes[0].http.HTTP + path)
 		check(t, err)
 		if resp.Body.Close(); resp.StatusCode != want {
 			t.Errorf("%s: status %d, want %d", path, resp.StatusCode, want)

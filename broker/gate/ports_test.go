@@ -185,7 +185,7 @@ func (a attempt) tryHTTP(n *node) outcome {
 	if tlsConfig != nil {
 		url = "https://"
 	}
-	url += n.http.Addr + "/api/v1/session"
+	url += n.http.HTTP + "/api/v1/session"
 	req, _ := http.NewRequest(http.MethodGet, url, nil)
 	body := map[string]string{"user": a.user, "password": a.secret}
 	if a.token != nil {

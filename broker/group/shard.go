@@ -43,9 +43,6 @@ type Out shard.Out
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config { return shard.DefaultConfig() }
 
-// Batches splits records, in order, into batches of at most maxBytes. A larger record gets a batch of its own.
-func Batches(records []Record, maxBytes int) [][]Record { return shard.Batches(records, maxBytes) }
-
 // Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {
 	core    *shard.Shard

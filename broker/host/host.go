@@ -21,7 +21,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -239,12 +238,3 @@ type logger struct{ l *slog.Logger }
 func (l logger) Log(level slog.Level, msg string, attrs ...slog.Attr) {
 	l.l.LogAttrs(context.Background(), level, msg, attrs...)
 }
-
-// DiscardNetwork is a Network that discards all responses, for a node without clients.
-type DiscardNetwork struct{}
-
-// Reply discards the response.
-func (DiscardNetwork) Reply(wire.Caller, wire.Response) {}
-
-// Flush does nothing.
-func (DiscardNetwork) Flush() {}

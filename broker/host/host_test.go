@@ -41,7 +41,7 @@ func run(jobs []job.Job) []job.Result {
 }
 
 func config(t *testing.T) Config {
-	return Config{Run: run, Readers: 2, Network: DiscardNetwork{}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	return Config{Run: run, Readers: 2, Network: discardNetwork{}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 }
 
 func start(cfg Config, step func(*node, broker.Event)) *Host {
@@ -243,7 +243,7 @@ func TestWaitReturnsWhyTheNodeGaveUp(t *testing.T) {
 
 // network counts.
 type network struct {
-	DiscardNetwork
+	discardNetwork
 	replies, flushes int
 	unflushed        int
 }
@@ -282,7 +282,7 @@ func TestRepliesAreFlushedOnceForManyEvents(t *testing.T) {
 }
 
 func BenchmarkHandOff(b *testing.B) {
-	h := Start(Config{Run: run, Network: DiscardNetwork{}, Logger: slog.New(slog.DiscardHandler)}, func(env broker.Env) Node {
+	h := Start(Config{Run: run, Network: discardNetwork{}, Logger: slog.New(slog.DiscardHandler)}, func(env broker.Env) Node {
 		left := b.N
 		return &node{env: env, wake: clock.Never, step: func(n *node, ev broker.Event) {
 			if left--; left == 0 {
@@ -307,3 +307,9 @@ func BenchmarkHandOff(b *testing.B) {
 		b.Fatal(err)
 	}
 }
+
+// discardNetwork is the Network of a node without clients.
+type discardNetwork struct{}
+
+func (discardNetwork) Reply(wire.Caller, wire.Response) {}
+func (discardNetwork) Flush()                           {}

@@ -495,7 +495,7 @@ func (c *cluster) produce(n *member, acks int16, b record.Batch, out *Out) {
 	rt.Topic = "t"
 	rt.Partitions = append(rt.Partitions, kmsg.NewProduceRequestTopicPartition())
 	req.Topics = append(req.Topics, rt)
-	facts, err := codec.Check(b, 1<<20)
+	facts, _, err := codec.Validate(b, 1<<20)
 	n.table.Produce(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer, Produce: []wire.ProduceEntry{{Batch: b, Facts: facts, Err: err}}}, c.at, out)
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 func (s *single) takeCheckpoint() {
-	s.table.StampProducers(s.at)
+	dirLogs{s.table.catalog.Dirs[0], s.table}.stampProducers(s.at)
 	for _, res := range job.Run(s.jobs, []job.Job{job.BeginCheckpoint{Snapshots: s.table.Snapshots()}, job.FinishCheckpoint{}}) {
 		s.must(res.Err)
 	}
@@ -62,7 +62,7 @@ func TestSalvagedLogKnowsTheProducersSinceItsLastSnapshot(t *testing.T) {
 				t.Fatalf("damage %v, incomplete %t", rec.Damage, rec.Incomplete)
 			}
 			markChanged(s, rec)
-			if s.table.ChangedLogs() == 0 {
+			if len(s.table.catalog.Dirs[0].Changed) == 0 {
 				t.Fatal("the partition is not marked as changed")
 			}
 			s.takeCheckpoint()

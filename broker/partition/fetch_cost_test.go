@@ -75,7 +75,7 @@ func (c *cluster) produceTo(index int32) {
 	b := record.NewBuilder()
 	b.Append(1, nil, make([]byte, 10))
 	batch := b.Build(record.Options{})
-	facts, err := codec.Check(batch, 1<<20)
+	facts, _, err := codec.Validate(batch, 1<<20)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -157,11 +157,6 @@ func (m *maintenance) packProducers(at Moment, out *Out) {
 	m.StartSweep(&m.packing, at, out)
 }
 
-// StampProducers stores the wall time of each producer's last write, in the partitions that the first
-// directory's next checkpoint will save. A restart then does not postpone the producers' expiry.
-// It serves programs that embed a table with one directory; a node stamps each directory before its checkpoint.
-func (t *Table) StampProducers(at Moment) { dirLogs{t.catalog.Dirs[0], t}.stampProducers(at) }
-
 func (d dirLogs) stampProducers(at Moment) {
 	for _, p := range d.Changed {
 		d.table.maintenance.stampProducers(p, at)

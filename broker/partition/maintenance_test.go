@@ -88,7 +88,7 @@ func TestPackingDoesNotReplaceTheSnapshotOfAnOfflineLog(t *testing.T) {
 		for id := range record.ProducerID(minPackedToSave) {
 			s.produce("key", idempotent(id, 0))
 		}
-		s.table.StampProducers(s.at)
+		dirLogs{s.table.catalog.Dirs[0], s.table}.stampProducers(s.at)
 		for _, res := range job.Run(s.jobs, []job.Job{job.BeginCheckpoint{Snapshots: s.table.Snapshots()}, job.FinishCheckpoint{}}) {
 			s.must(res.Err)
 		}

@@ -66,9 +66,6 @@ func (d dirLogs) takeSnapshots() []storage.Snapshot {
 	return snapshots
 }
 
-// ChangedLogs returns about how many snapshots the next call of Snapshots takes.
-func (t *Table) ChangedLogs() int { return len(t.catalog.Dirs[0].Changed) }
-
 // ChangedCount implements logdir.Logs.
 func (d dirLogs) ChangedCount() int { return len(d.Changed) }
 

@@ -185,7 +185,7 @@ func answeringAt(t testing.TB, addr string, self wire.PeerHello, on func(broker.
 		t.Fatal(err)
 	}
 	a.peer = peerAt(self.Node, l.Addr())
-	go func() { a.served <- a.server.ServePeers(l, self, a.host.Post) }()
+	go func() { a.served <- a.server.ServeListener(tcp.Listener{Socket: l, Self: &self}, a.host.Post) }()
 	a.stop = sync.OnceFunc(func() {
 		a.server.Close()
 		if err := <-a.served; !errors.Is(err, tcp.ErrClosed) {

@@ -3,7 +3,6 @@ package producer
 import (
 	"maps"
 	"math"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -57,13 +56,6 @@ func (s *State) StampLastWrites(now clock.Instant, wall record.Timestamp) (chang
 	}
 	ps.stampedAt, ps.stampedWall, ps.unstamped = now, wall, false
 	return true
-}
-
-// ExpireRestored forgets the producers whose last write, according to the snapshot
-// that they were restored from, is more than idle before wall. Producers that
-// wrote since are left to Expire, which needs no wall clock.
-func (s *State) ExpireRestored(wall record.Timestamp, idle time.Duration) {
-	s.ExpireFrom(math.MinInt64, math.MinInt64, wall-record.Timestamp(idle.Milliseconds()), func() bool { return true })
 }
 
 // expire forgets a producer whose last write ends at end, unless it has an open transaction.

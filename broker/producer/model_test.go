@@ -204,7 +204,7 @@ func (m *model) checkpoint() {
 }
 
 func (m *model) restore(snapshot []byte) State {
-	s, err := Restore(snapshot, 0)
+	s, err := RestoreParts(snapshot, nil, 0)
 	m.Require(err == nil, "restore: %v", err)
 	return s
 }

@@ -80,7 +80,7 @@ func TestPackingChangesNoAnswer(t *testing.T) {
 			"clone":          func(*rapid.T) { clones[packed.Clone()] = packed.Snapshot() },
 			"restart": func(t *rapid.T) {
 				var err error
-				if plain, err = Restore(plain.Snapshot(), now); err != nil {
+				if plain, err = RestoreParts(plain.Snapshot(), nil, now); err != nil {
 					t.Fatal(err)
 				}
 				parts := packed.SnapshotParts(nil)
@@ -123,7 +123,7 @@ func TestSnapshotIsValidWithoutItsSharedParts(t *testing.T) {
 	s := idleProducers(200)
 	s.Add(Batch{ID: 100, First: 1, Last: 1, Base: 200, Next: 201}, second)
 	parts := slices.DeleteFunc(s.SnapshotPartsBelow(nil, 201), storage.Part.IsShared)
-	got, err := Restore(join(parts), 0)
+	got, err := RestoreParts(join(parts), nil, 0)
 	if err != nil || got.Len() != 1 || got.Active()[0].ID != 100 {
 		t.Errorf("restored %v, %v, want only the producer that is not idle", got.Active(), err)
 	}
@@ -173,7 +173,7 @@ func FuzzRestoreParts(f *testing.F) {
 		if err != nil {
 			return
 		}
-		want, err := Restore(slices.Concat(first, shared, last), 0)
+		want, err := RestoreParts(slices.Concat(first, shared, last), nil, 0)
 		if err != nil || want.Hash(1<<62) != s.Hash(1<<62) || want.Len() != s.Len() {
 			t.Fatalf("the concatenation restores another state: %v", err)
 		}
@@ -193,7 +193,7 @@ func TestOldProducersAreSharedBesideRecentOnes(t *testing.T) {
 	s.StampLastWrites(second, 1e6)
 	packAll(s, 10*second, math.MaxInt) // one run, which the log start at 50 divides
 	parts := slices.DeleteFunc(s.SnapshotPartsBelow(nil, 50), storage.Part.IsShared)
-	got, err := Restore(join(parts), 0)
+	got, err := RestoreParts(join(parts), nil, 0)
 	if err != nil || got.Len() != 1 {
 		t.Errorf("%d producers are not shared, want only the recent one: %v", got.Len(), err)
 	}

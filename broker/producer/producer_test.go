@@ -55,7 +55,7 @@ func TestStories(t *testing.T) {
 			case "expire":
 				s.Expire(1)
 			case "restart":
-				again, err := Restore(s.Snapshot(), 0)
+				again, err := RestoreParts(s.Snapshot(), nil, 0)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -88,11 +88,11 @@ func FuzzRestore(f *testing.F) {
 	f.Add(s.Snapshot())
 	f.Add(twoTransactions().Snapshot())
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s, err := Restore(data, 0)
+		s, err := RestoreParts(data, nil, 0)
 		if err != nil {
 			return
 		}
-		again, err := Restore(s.Snapshot(), 0)
+		again, err := RestoreParts(s.Snapshot(), nil, 0)
 		if err != nil {
 			t.Fatalf("snapshot of a restored state: %v", err)
 		}

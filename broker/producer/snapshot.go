@@ -245,13 +245,8 @@ func readList[T any](r *kbin.Reader, list []T, readOne func() T) []T {
 	return list
 }
 
-// Restore decodes a snapshot. Monotonic times do not survive a restart, so producers count as last seen, and
-// transactions as begun, at now.
-func Restore(snapshot []byte, now clock.Instant) (State, error) {
-	return RestoreParts(snapshot, nil, now)
-}
-
-// RestoreParts is Restore for a snapshot that continues with more parts. The state keeps the shared ones as they are.
+// RestoreParts decodes a snapshot, and keeps its shared parts as they are. Monotonic times do not survive a restart, so
+// producers count as last seen, and transactions as begun, at now.
 func RestoreParts(first []byte, more []storage.Part, now clock.Instant) (State, error) {
 	if len(first) == 0 && len(more) == 0 {
 		return State{}, nil

@@ -17,7 +17,7 @@ func twoTransactions() *State {
 }
 
 func TestTruncatingAMarkerReopensItsTransaction(t *testing.T) {
-	s, err := Restore(twoTransactions().Snapshot(), 0)
+	s, err := RestoreParts(twoTransactions().Snapshot(), nil, 0)
 	if first, _, _ := s.FirstUnstable(); err != nil || first != 2 || s.Status(1).Open || len(s.Aborted().Entries) != 1 {
 		t.Fatalf("restored %+v with first unstable offset %d: %v", s.Status(1), first, err)
 	}

@@ -63,7 +63,7 @@ func TestLinkCannotUseTheBrokersKerberosFiles(t *testing.T) {
 		kerberosModule + " required useTicketCache=true;": "needs a keytab",
 	} {
 		packed := fmt.Appendf(nil, `{"Properties": {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "GSSAPI", "sasl.jaas.config": %q}}`, entry)
-		if _, _, err := PackedClient(packed); !strings.Contains(fmt.Sprint(err), want) {
+		if _, _, err := (Host{}).PackedClient(packed); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -155,13 +155,13 @@ func TestLinkTakesItsIncludesAlong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := PackedClient(encoded); err != nil {
+	if _, _, err := (Host{}).PackedClient(encoded); err != nil {
 		t.Error(err)
 	}
 	var packed packedClient
 	must(0, json.Unmarshal(encoded, &packed))
 	packed.Files[props[krb5ConfKey]] = []byte("include " + included)
-	if _, _, err := PackedClient(must(json.Marshal(packed))); !strings.Contains(fmt.Sprint(err), "want a principal") {
+	if _, _, err := (Host{}).PackedClient(must(json.Marshal(packed))); !strings.Contains(fmt.Sprint(err), "want a principal") {
 		t.Errorf("the broker has read its own file: %v", err)
 	}
 }

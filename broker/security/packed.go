@@ -92,11 +92,6 @@ func collectPaths(props Properties, collect func(path string) ([]byte, error)) e
 	return nil
 }
 
-// PackedClient is Host.PackedClient for a host that offers nothing.
-func PackedClient(encoded []byte) (*tls.Config, sasl.Mechanism, error) {
-	return Host{}.PackedClient(encoded)
-}
-
 // PackedClient is Client for a result of PackClient. It opens no file outside h.SecretsDir, so the creator of a cluster
 // link cannot use the broker's keys. New connections use the present contents of those files.
 func (h Host) PackedClient(encoded []byte) (*tls.Config, sasl.Mechanism, error) {

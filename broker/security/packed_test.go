@@ -22,7 +22,7 @@ func TestPackedClientNeedsNoFiles(t *testing.T) {
 	if err != nil || os.Remove(trust) != nil || os.Remove(key) != nil {
 		t.Fatal(err)
 	}
-	cfg, mechanism, err := PackedClient(packed)
+	cfg, mechanism, err := (Host{}).PackedClient(packed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestPackedClientOpensNoFile(t *testing.T) {
 	} {
 		props["security.protocol"], props["sasl.mechanism"] = "SASL_SSL", oauthMechanism
 		packed, _ := json.Marshal(packedClient{Properties: props})
-		if _, _, err := PackedClient(packed); err == nil || !strings.Contains(err.Error(), "not packed") && !strings.Contains(err.Error(), "token file") {
+		if _, _, err := (Host{}).PackedClient(packed); err == nil || !strings.Contains(err.Error(), "not packed") && !strings.Contains(err.Error(), "token file") {
 			t.Errorf("%s: got %v", packed, err)
 		}
 	}

@@ -41,9 +41,8 @@ type Peer struct {
 	clientTLS     []*TLS           // the result of Node.certificateListeners, if certificates identify nodes
 
 	// These fields exempt dedicated controllers from the listener's security; see plaintext_controllers.go.
-	mayHavePlaintextControllers bool           // the configuration allows for such controllers
-	plaintextAddrs              []string       // their host:port addresses
-	plaintextSources            []netip.Prefix // other addresses from which they may connect
+	plaintextAddrs   []string       // their host:port addresses
+	plaintextSources []netip.Prefix // other addresses from which they may connect
 }
 
 // peerListenerOf chooses the listener whose settings protect peer connections, and returns its name and the

@@ -30,15 +30,15 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 	choice := strings.ToLower(strings.TrimSpace(s.props[plaintextControllersKey]))
 	// The setting applies only to a node that is just a broker and has mixed listeners. There it is required,
 	// unless pawl.peer.security.mode is set.
-	p.mayHavePlaintextControllers = mixed && o.BrokerOnly && len(o.Controllers) > 0
+	mayHavePlaintextControllers := mixed && o.BrokerOnly && len(o.Controllers) > 0
 	switch {
-	case choice == "true" && !p.mayHavePlaintextControllers:
+	case choice == "true" && !mayHavePlaintextControllers:
 		if p.Listener.Protocol == Plaintext && !o.BrokerOnly {
 			return nil // a dedicated controller that shares its brokers' settings
 		}
 		return s.errorf(plaintextControllersKey,
 			"needs process.roles=broker, a secure inter-broker listener, and a controller listener that is mapped to PLAINTEXT")
-	case choice == "" && p.mayHavePlaintextControllers && s.props["pawl.peer.security.mode"] == "":
+	case choice == "" && mayHavePlaintextControllers && s.props["pawl.peer.security.mode"] == "":
 		return s.errorf(plaintextControllersKey, "required, because the inter-broker listener is secure and the controller listener is PLAINTEXT. "+
 			"Set it to false if the controllers are brokers too. Set it to true for dedicated plaintext controllers, at this risk: %s", plaintextRisk)
 	case choice == "true" && strings.EqualFold(strings.TrimSpace(s.props["pawl.peer.security.mode"]), "require"):
@@ -58,10 +58,6 @@ func (p *Peer) configurePlaintextControllers(s settings, mixed bool, o Options) 
 		slog.String("controllers", strings.Join(o.Controllers, ",")), slog.String("risk", plaintextRisk))
 	return nil
 }
-
-// MayHavePlaintextControllers reports whether the node is only a broker, its inter-broker
-// listener is secure, and its controller listener is declared PLAINTEXT.
-func (p *Peer) MayHavePlaintextControllers() bool { return p.mayHavePlaintextControllers }
 
 // UsePlaintextWith exempts the controllers at these host:port addresses from the peer
 // listener's security: connections to them, and from their hosts, are plaintext. It must be

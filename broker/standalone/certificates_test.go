@@ -25,7 +25,7 @@ func TestRestartIsSafeWhenNewSettingsMayOpenTheKeyStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if reasons := strings.Join(b.UnsafeToRestart(1), ""); strings.Contains(reasons, "could not start again") {
+		if reasons, _ := b.RestartEffects(); strings.Contains(strings.Join(reasons, ""), "could not start again") {
 			t.Errorf("%s: the reasons are %q", change, reasons)
 		}
 		if b.startCheck.run(expired) == nil {
@@ -61,7 +61,7 @@ func TestRestartIsUnsafeWithAKeyStoreThatPreventsAStart(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if reasons := strings.Join(b.UnsafeToRestart(1), ""); strings.Contains(reasons, "could not start again") == c.starts {
+		if reasons, _ := b.RestartEffects(); strings.Contains(strings.Join(reasons, ""), "could not start again") == c.starts {
 			t.Errorf("%s: the reasons are %q", name, reasons)
 		}
 		b.Shutdown()

@@ -128,16 +128,9 @@ func (b *Broker) Health() Health {
 	return h
 }
 
-// UnsafeToRestart returns the reasons not to stop the node now: it is not serving, there is no controller, or
-// stopping it would cost the quorum its majority or take a partition below min.insync.replicas. It omits
-// risks that waiting cannot remove, such as that of a partition's only replica. The list is cut short after
-// limit reasons, and is empty if the node may be stopped.
-func (b *Broker) UnsafeToRestart(limit int) []string {
-	reasons, _ := b.RestartEffects()
-	return reasons[:max(0, min(limit, len(reasons)))]
-}
-
-// RestartEffects returns all the reasons of UnsafeToRestart, and the outages that a restart causes however long one waits.
+// RestartEffects returns the reasons not to stop the node now: it is not serving, there is no controller, or stopping it
+// would cost the quorum its majority or take a partition below min.insync.replicas. Outages that waiting cannot prevent,
+// such as that of a partition's only replica, are in unavoidable instead.
 func (b *Broker) RestartEffects() (reasons, unavoidable []string) {
 	reasons, unavoidable = b.StopEffects()
 	if err := b.startCheck.run(b.Security().Certificates()); err != nil {

@@ -24,7 +24,8 @@ type Listener struct {
 	// Acceptor, if set, replaces Socket. Its connections need not be TCP sockets.
 	Acceptor net.Listener
 	Security *security.Listener
-	// Self is set on the peer listener; see Server.ServePeers.
+	// Self is this node's handshake, and is set on the peer listener. Peers are still served after Shutdown, until Close,
+	// because the node needs them to hand over leadership.
 	Self *wire.PeerHello
 	// Host and Port are the advertised address. Without a Port it is the one that the
 	// client connected to.

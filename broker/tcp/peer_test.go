@@ -31,7 +31,8 @@ func openPeers(t testing.TB, cfg Config, on func(broker.Env, broker.Event)) *pee
 	d.nodes = l.Addr().String()
 	served := make(chan error, 1)
 	go func() {
-		served <- d.ServePeers(l, wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: itself}, d.host.Post)
+		self := wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: itself}
+		served <- d.ServeListener(Listener{Socket: l, Self: &self}, d.host.Post)
 	}()
 	t.Cleanup(func() {
 		d.Close()

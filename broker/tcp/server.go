@@ -120,13 +120,6 @@ func (s *Server) Serve(l *net.TCPListener, post func(...broker.Event)) error {
 	return s.ServeListener(Listener{Socket: l}, post)
 }
 
-// ServePeers is like Serve, for connections from other nodes. self is this node's
-// handshake. Peers are still served after Shutdown, until Close, because the node needs
-// them to hand over leadership.
-func (s *Server) ServePeers(l *net.TCPListener, self wire.PeerHello, post func(...broker.Event)) error {
-	return s.ServeListener(Listener{Socket: l, Self: &self}, post)
-}
-
 // ConnectLocal returns an in-memory connection that behaves like an authenticated one to
 // the peer listener of self, advertised as host and port.
 func (s *Server) ConnectLocal(self wire.PeerHello, host string, port int32, post func(...broker.Event)) (net.Conn, error) {
@@ -146,7 +139,7 @@ func (s *Server) setPost(post func(...broker.Event)) {
 	}
 }
 
-// ServeListener is Serve or ServePeers for a listener with settings.
+// ServeListener is Serve for a listener with settings.
 func (s *Server) ServeListener(cfg Listener, post func(...broker.Event)) error {
 	l := s.newListener(cfg)
 	defer l.Acceptor.Close()

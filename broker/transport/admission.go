@@ -9,7 +9,7 @@ import (
 // This file is admission control: it bounds the memory that client requests hold. Config.RequestMemory is
 // divided into pools. A request reserves bytes from them in two steps, and its connection stops reading while
 // it waits for either:
-//   - Before its body is read, it reserves its cost (wire.Cost), which covers the frame and a fixed overhead.
+//   - Before its body is read, it reserves its cost (wire.CostWithin), which covers the frame and a fixed overhead.
 //     For a small frame the cost covers decoding too.
 //   - Before a large frame is decoded, it reserves its growth (wire.Growth), the most that decoding can
 //     allocate.
@@ -66,7 +66,7 @@ func newAdmission(bytes int64) admission {
 	}}
 }
 
-// poolFor returns the pool from which a request reserves its wire.Cost.
+// poolFor returns the pool from which a request reserves its wire.CostWithin.
 func (a *admission) poolFor(cost int64, produce bool) poolID {
 	small := smallPool
 	if produce {

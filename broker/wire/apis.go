@@ -47,11 +47,6 @@ func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	return build(req, api.Error{Code: Code(err), Message: Message(err)})
 }
 
-// APIVersions is APIVersionsAt for the newest feature level.
-func APIVersions(version int16) *kmsg.ApiVersionsResponse {
-	return APIVersionsAt(version, metadata.NewestLevel)
-}
-
 // APIVersionsAt returns an ApiVersions response with the APIs of a feature level. The
 // caller adds the features.
 func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersionsResponse {

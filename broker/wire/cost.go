@@ -9,13 +9,13 @@ import (
 
 // This file estimates the memory that a request needs, so that a connection can reserve it before it is
 // allocated. There are three amounts:
-//   - Cost is reserved before the body is read, and covers the frame and a fixed overhead.
+//   - The cost (CostWithin) is reserved before the body is read, and covers the frame and a fixed overhead.
 //   - Growth is reserved before the frame is decoded, and is the most that decoding can allocate. It is a
 //     separate step so that a client that sends a large frame slowly holds no more than the frame's size. For
-//     a small frame, Cost includes it, which saves that step.
+//     a small frame, the cost includes it, which saves that step.
 //   - Held is how much of those two the decoded request keeps until its response is sent.
 //
-// Reserving Cost and then Growth from separate budgets cannot deadlock, because a request that holds its
+// Reserving the cost and then Growth from separate budgets cannot deadlock, because a request that holds its
 // Growth waits for no more memory.
 //
 // The Growth of a plain request, which is any but a Produce, is a multiple of its frame's size. A Produce
@@ -27,10 +27,10 @@ const (
 	// MaxPlainFrame is the frame size limit of all APIs except Produce and SyncGroup, unless
 	// the request memory allows more. It fits 100,000 partitions.
 	MaxPlainFrame = 4 << 20 // bytes
-	// CostHeader is the number of leading bytes of a frame that Cost needs.
+	// CostHeader is the number of leading bytes of a frame that CostWithin needs.
 	CostHeader = 2
 
-	// smallFrameBytes is the largest frame whose Cost includes its Growth.
+	// smallFrameBytes is the largest frame whose cost includes its Growth.
 	smallFrameBytes = 4 << 10 // bytes
 	// requestCost covers a request's fixed overhead: its structs, its slot in the connection's queue of responses
 	// (Order) and its response.
@@ -53,13 +53,11 @@ const (
 	produceGrowth = (elementCost + minElementBytes - 1) / minElementBytes
 )
 
-// Cost returns the bytes of memory to reserve for a frame of the given size, from before
+// CostWithin returns the bytes of memory to reserve for a frame of the given size, from before
 // it is read until its response is sent. header is the frame's first CostHeader bytes. It
 // returns ErrFrameSize if the frame exceeds the limit of its API.
-func Cost(header []byte, size int) (int64, error) { return CostWithin(header, size, 0) }
-
-// CostWithin is Cost for a node with memoryBytes of request memory. It also allows a frame
-// above MaxPlainFrame if decoding cannot take more than half of that memory.
+//
+// A frame may exceed MaxPlainFrame if decoding cannot take more than half of memoryBytes, the node's request memory.
 func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
 	key := kmsg.Key(binary.BigEndian.Uint16(header))
 	limit := max(MaxPlainFrame, memoryBytes/2/plainGrowth)
@@ -78,7 +76,7 @@ func CostWithin(header []byte, size int, memoryBytes int64) (int64, error) {
 }
 
 // Growth returns the bytes of memory that decoding the frame may need in addition to its
-// Cost. It returns ErrMalformed for a Produce with more topics and partitions than its
+// cost. It returns ErrMalformed for a Produce with more topics and partitions than its
 // size allows, and for a SyncGroup with too many assignments.
 func Growth(frame []byte) (int64, error) {
 	if len(frame) <= smallFrameBytes {
@@ -113,7 +111,7 @@ func Growth(frame []byte) (int64, error) {
 	return elementCost * int64(elements), nil
 }
 
-// Held returns the parts of the frame's Cost and Growth that the decoded request still
+// Held returns the parts of the frame's cost and Growth that the decoded request still
 // needs. They never exceed what was reserved.
 func (r *Request) Held() (cost, growth int64) {
 	// r.Produce has an entry per partition. Count two elements for each, since it may have its own topic.

@@ -64,36 +64,3 @@ func putBack(req *Request) {
 		}
 	}
 }
-
-func FuzzSplitter(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x08abcdefgh\x00\x00\x00\x09abcdefghi"), 3)
-	f.Fuzz(func(t *testing.T, stream []byte, piece int) {
-		whole, pieces := NewSplitter(1<<10), NewSplitter(1<<10)
-		whole.Feed(stream)
-		var want []string
-		for {
-			frame, err := whole.Next()
-			if frame == nil || err != nil {
-				break
-			}
-			want = append(want, string(frame))
-		}
-		piece = max(1, piece&0xff)
-		for i := 0; i < len(stream); i += piece {
-			pieces.Feed(stream[i:min(i+piece, len(stream))])
-			for {
-				frame, err := pieces.Next()
-				if frame == nil || err != nil {
-					break
-				}
-				if len(want) == 0 || want[0] != string(frame) {
-					t.Fatalf("frame %q, want %q", frame, want)
-				}
-				want = want[1:]
-			}
-		}
-		if len(want) > 0 {
-			t.Fatalf("frames %q are missing", want)
-		}
-	})
-}

@@ -19,7 +19,7 @@ func syncFrame(version int16, members, assignmentBytes int) []byte {
 func TestLargeSyncGroupIsChargedByItsElements(t *testing.T) {
 	for version := range int16(6) {
 		frame := syncFrame(version, 10, 1<<20)
-		_, costErr := Cost(frame, len(frame))
+		_, costErr := CostWithin(frame, len(frame), 0)
 		growth, growthErr := Growth(frame)
 		req, _, err := Decode(frame, 0)
 		if _, held := req.Held(); errors.Join(costErr, growthErr, err) != nil || growth < held || growth > 3*int64(len(frame)) {

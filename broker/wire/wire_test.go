@@ -2,9 +2,9 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"testing"
 
@@ -294,10 +294,10 @@ func TestProduceOfHostileArraysIsRefusedBeforeMemoryIsMade(t *testing.T) {
 
 func TestCostBoundsFrames(t *testing.T) {
 	header := func(k kmsg.Key) []byte { return []byte{0, byte(k)} }
-	if _, err := Cost(header(kmsg.Produce), 100<<20); err != nil {
+	if _, err := CostWithin(header(kmsg.Produce), 100<<20, 0); err != nil {
 		t.Error(err)
 	}
-	if _, err := Cost(header(kmsg.Metadata), MaxPlainFrame+1); !errors.Is(err, ErrFrameSize) {
+	if _, err := CostWithin(header(kmsg.Metadata), MaxPlainFrame+1, 0); !errors.Is(err, ErrFrameSize) {
 		t.Error(err)
 	}
 	many := kmsg.NewPtrFetchRequest()
@@ -318,7 +318,7 @@ func TestCostBoundsFrames(t *testing.T) {
 // checkHeld checks that what a request holds was counted before.
 func checkHeld(t *testing.T, frame []byte, req *Request) {
 	t.Helper()
-	cost, err := Cost(frame, len(frame))
+	cost, err := CostWithin(frame, len(frame), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -387,45 +387,7 @@ func TestErrorsHaveOneCode(t *testing.T) {
 	}
 }
 
-func TestSplitterCutsAnyStreamIntoItsFrames(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
-	var stream []byte
-	var want [][]byte
-	for i := range 200 {
-		frame := make([]byte, minRequestBytes+rng.IntN(300))
-		frame[0] = byte(i)
-		want = append(want, frame)
-		stream = append(stream, 0, 0, byte(len(frame)>>8), byte(len(frame)))
-		stream = append(stream, frame...)
-	}
-	s := NewSplitter(400)
-	var got [][]byte
-	for len(stream) > 0 {
-		n := min(1+rng.IntN(700), len(stream))
-		s.Feed(stream[:n])
-		stream = stream[n:]
-		for {
-			frame, err := s.Next()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if frame == nil {
-				break
-			}
-			got = append(got, frame)
-		}
-	}
-	if len(got) != len(want) {
-		t.Fatalf("%d frames, want %d", len(got), len(want))
-	}
-	for i := range got {
-		if !bytes.Equal(got[i], want[i]) {
-			t.Fatalf("frame %d differs", i)
-		}
-	}
-}
-
-func TestSplitterRefusesWhatIsNotKafka(t *testing.T) {
+func TestPrefixThatIsNotKafkasIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		hello string
 		want  error
@@ -438,10 +400,9 @@ func TestSplitterRefusesWhatIsNotKafka(t *testing.T) {
 		{"\x00\x00\x00\x07\x00", ErrFrameSize},
 		{"\xff\xff\xff\xff\x00", ErrFrameSize},
 	} {
-		s := NewSplitter(1024)
-		s.Feed([]byte(c.hello))
-		if frame, err := s.Next(); frame != nil || !errors.Is(err, c.want) {
-			t.Errorf("%q: %v %v", c.hello, frame, err)
+		_, sizeErr := FrameSize([]byte(c.hello), 1024)
+		if err := cmp.Or(CheckProtocol([]byte(c.hello)), sizeErr); !errors.Is(err, c.want) {
+			t.Errorf("%q: got %v, want %v", c.hello, err, c.want)
 		}
 	}
 }

@@ -55,8 +55,14 @@ func TestWorkloadSelectsAndIsKeptInTheRepro(t *testing.T) {
 
 func TestAMissingFaultIsReportedAndCanBeForced(t *testing.T) {
 	seed := uint64(1)
-	for swarm.Draw(seed, 1, 0, []swarm.Fault{swarm.Kill}).Faults[swarm.Kill] > 0 {
-		seed++
+	for ; ; seed++ {
+		cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 1, Faults: "kill"}.Config(seed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.Faults[swarm.Kill] == 0 {
+			break
+		}
 	}
 	run := fmt.Sprint("pawlsim run --size full --nodes 1 --duration 500ms --workload appendlog --faults kill --seed ", seed)
 	if r := runAsJSON(t, run); !slices.Equal(r.LeftOut, []string{"kill"}) {

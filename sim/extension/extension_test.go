@@ -112,11 +112,11 @@ func TestRegisterRejectsInvalidExtensions(t *testing.T) {
 }
 
 func TestEverySeedHasTheExtensionsThatAreNotOptIn(t *testing.T) {
-	faults, err := swarm.ParseFaults("all")
+	cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 1, Faults: "all"}.Config(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := swarm.Draw(1, 1, 0, faults).String()
+	settings := cfg.String()
 	for _, want := range []string{"clients.load=2", "check.watch=1", "every_ms.trouble="} {
 		if !strings.Contains(settings, want) {
 			t.Errorf("%s is missing from %s", want, settings)

@@ -131,7 +131,6 @@ class Film {
   // follows from what it was told then, and from what it had of the thing's partitions
   // if it is about those; and what it has of them follows from what it had before. So this
   // is what happened before, in Lamport's sense, without what only passed by.
-  // sim/film/past.go does the same.
   past(thing) {
     const about = thing.partitions ?? [thing.partition];
     const past = new Set([thing]);

@@ -13,7 +13,11 @@ import (
 )
 
 func TestWhatAFailureNeedsIsLeft(t *testing.T) {
-	p := plan.Of(1, swarm.Draw(1, 5, 10*time.Second, nil))
+	cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 5, Duration: 10 * time.Second, Faults: "none"}.Config(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := plan.Of(1, cfg)
 	p.Decided = true
 	for i := range 100 {
 		at := time.Duration(i) * 100 * time.Millisecond

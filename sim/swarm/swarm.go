@@ -27,7 +27,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/kernel"
@@ -429,19 +428,11 @@ func oneOf[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(
 // pick is oneOf for the value of a setting.
 func pick(rng *rand.Rand, choices ...int64) int64 { return oneOf(rng, choices...) }
 
-// Draw derives a configuration of size Full from a seed. It enables a random subset of faults. If nodes is 0, the
-// cluster size is drawn too. If duration is 0, it is two seconds for a single node and ten for a cluster.
+// draw returns a configuration that meets the constraints. It leaves the faults of the object store enabled in a run
+// without one, since the user's choices may yet add it.
 //
 // Each kernel.Stream is an independent random generator, named for its purpose. A setting with a stream of
 // its own can be added without changing what a seed draws for the others.
-func Draw(seed uint64, nodes int, duration time.Duration, faults []Fault) Config {
-	c := Options{Size: Full, Nodes: nodes, Duration: duration}.draw(seed, faults)
-	c.dropStoreFaults()
-	return c
-}
-
-// draw returns a configuration that meets the constraints. It leaves the faults of the object store enabled in a run
-// without one, since the user's choices may yet add it.
 func (o Options) draw(seed uint64, faults []Fault) Config {
 	var b builder
 	if o.SizeOf(seed) == Full {

@@ -33,7 +33,7 @@ func BenchmarkCheck(bench *testing.B) {
 				bench.SetBytes(int64(n))
 				bench.ReportAllocs()
 				for bench.Loop() {
-					if _, err := Check(b, 8<<20); err != nil {
+					if _, _, err := Validate(b, 8<<20); err != nil {
 						bench.Fatal(err)
 					}
 				}

@@ -24,22 +24,6 @@ var (
 	ErrTimestampType = errors.New("log append time from a client")
 )
 
-// Check validates a produced batch that record.Cut has accepted, and returns a summary for
-// the checks against the topic's configuration. It is stricter than Decompress: it rejects
-// compressed data that the Java consumer or librdkafka cannot read.
-//
-// If the header's max timestamp differs from that of the records, Check corrects it in
-// place, as Kafka does, because kafkajs and older sarama get it wrong. The epoch and
-// sequence of a batch without a producer id are ignored; sarama and kafkajs send 0.
-//
-// The errors are ErrUnknownCodec, ErrTooLarge (if the records exceed maxBytes, whether
-// compressed or not), ErrControl, ErrProducer, ErrTimestampType and record.ErrInvalid. An
-// uncompressed batch is checked without copying or allocating.
-func Check(b record.Batch, maxBytes int) (record.Facts, error) {
-	facts, _, err := Validate(b, maxBytes)
-	return facts, err
-}
-
 // maxConcurrentBytes is the decompressed size up to which batches are validated concurrently.
 // Larger batches hold oversizedMu, so that peak memory is not maxBytes times the number of
 // processors.
@@ -47,7 +31,17 @@ const maxConcurrentBytes = 8 << 20
 
 var oversizedMu sync.Mutex
 
-// Validate is Check that also returns the sizes of the records.
+// Validate validates a produced batch that record.Cut has accepted. It returns the sizes of the records, and a summary
+// for the checks against the topic's configuration. It is stricter than Decompress: it rejects
+// compressed data that the Java consumer or librdkafka cannot read.
+//
+// If the header's max timestamp differs from that of the records, Validate corrects it in
+// place, as Kafka does, because kafkajs and older sarama get it wrong. The epoch and
+// sequence of a batch without a producer id are ignored; sarama and kafkajs send 0.
+//
+// The errors are ErrUnknownCodec, ErrTooLarge (if the records exceed maxBytes, whether
+// compressed or not), ErrControl, ErrProducer, ErrTimestampType and record.ErrInvalid. An
+// uncompressed batch is checked without copying or allocating.
 func Validate(b record.Batch, maxBytes int) (facts record.Facts, sizes record.Sizes, err error) {
 	if err = checkHeader(b); err != nil {
 		return facts, sizes, err
@@ -83,7 +77,7 @@ func withUntrustedPayload(decode decompressFunc, b record.Batch, maxBytes int, u
 // records that compaction has removed, and have a log append time or a delete horizon. It may also be a gap: a batch
 // that covers a range of offsets and has no records. It must have no producer.
 //
-// Like Check, it corrects the header's max timestamp in place, since the source of a cluster link may have stored any.
+// Like Validate, it corrects the header's max timestamp in place, since the source of a cluster link may have stored any.
 func CheckRestored(b record.Batch, maxBytes int) error {
 	switch {
 	case b.Control() || b.Transactional() || b.ProducerID() != record.NoProducer:

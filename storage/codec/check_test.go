@@ -40,7 +40,7 @@ func TestCheckFindsTheFactsUnderEveryCodec(t *testing.T) {
 	for _, id := range all {
 		b := stored(t, id)
 		before := slices.Clone(b)
-		got, err := Check(b, 1<<20)
+		got, _, err := Validate(b, 1<<20)
 		if want := (record.Facts{MinTimestamp: 900, MaxTimestamp: 1100, NullKey: 1}); err != nil || got != want {
 			t.Errorf("%s: %+v, %v, want %+v", Name(id), got, err, want)
 		}
@@ -54,7 +54,7 @@ func TestCheckCorrectsTheMaxTimestamp(t *testing.T) {
 	for _, id := range all {
 		for _, wrong := range []int64{-1, 0, 1099, 1 << 62} {
 			b := seal(put(stored(t, id), 35, wrong))
-			if _, err := Check(b, 1<<20); err != nil {
+			if _, _, err := Validate(b, 1<<20); err != nil {
 				t.Fatalf("%s: %v", Name(id), err)
 			}
 			if _, _, err := record.Cut(b); err != nil || b.MaxTimestamp() != 1100 {
@@ -68,7 +68,7 @@ func TestCheckCorrectsTheMaxTimestamp(t *testing.T) {
 func TestCheckMindsNoSequenceWithoutProducer(t *testing.T) {
 	for _, p := range []record.Producer{{ID: -1, Epoch: -1, BaseSequence: -1}, {ID: -1}, {ID: -1, Epoch: -1, BaseSequence: 7}} {
 		b := record.NewBuilder().Append(1, nil, nil).Build(record.Options{Producer: &p})
-		if _, err := Check(b, 1<<20); err != nil {
+		if _, _, err := Validate(b, 1<<20); err != nil {
 			t.Errorf("%+v: %v", p, err)
 		}
 	}
@@ -111,7 +111,7 @@ func TestCheckRefusesWhatAProducerMayNotSend(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: the frame is bad: %v", c.name, err)
 		}
-		facts, err := Check(cut, 1<<20)
+		facts, _, err := Validate(cut, 1<<20)
 		if !errors.Is(err, c.want) || facts != (record.Facts{}) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
@@ -126,10 +126,10 @@ func TestCheckBoundsTheRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Check(batch, size); err != nil {
+		if _, _, err := Validate(batch, size); err != nil {
 			t.Errorf("%s with as much as it needs: %v", Name(id), err)
 		}
-		if _, err := Check(batch, size-1); !errors.Is(err, ErrTooLarge) {
+		if _, _, err := Validate(batch, size-1); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("%s with a byte less: %v", Name(id), err)
 		}
 	}
@@ -138,7 +138,7 @@ func TestCheckBoundsTheRecords(t *testing.T) {
 func TestCheckOfAnUncompressedBatchDoesNotAllocate(t *testing.T) {
 	b := stored(t, None)
 	if n := testing.AllocsPerRun(100, func() {
-		if _, err := Check(b, 1<<20); err != nil {
+		if _, _, err := Validate(b, 1<<20); err != nil {
 			t.Fatal(err)
 		}
 	}); n != 0 {
@@ -182,7 +182,7 @@ func TestRecordsMayStopAndStay(t *testing.T) {
 				break
 			}
 		}
-		if _, err := Check(stored(t, id), 1<<20); err != nil { // would use a pooled buffer again
+		if _, _, err := Validate(stored(t, id), 1<<20); err != nil { // would use a pooled buffer again
 			t.Fatal(err)
 		}
 		if len(kept) != 2 || string(kept[0]) != "v" || string(kept[1]) != "w" {

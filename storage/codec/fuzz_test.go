@@ -52,7 +52,7 @@ func FuzzDecompress(f *testing.F) {
 	})
 }
 
-// A batch that Check accepts is intact, matches its header, and is accepted again.
+// A batch that Validate accepts is intact, matches its header, and is accepted again.
 func FuzzCheck(f *testing.F) {
 	for _, id := range all {
 		f.Add([]byte(stored(f, id)))
@@ -74,7 +74,7 @@ func FuzzCheck(f *testing.F) {
 				n++
 			}
 		}
-		facts, err := Check(b, limit)
+		facts, _, err := Validate(b, limit)
 		if err != nil {
 			return
 		}
@@ -84,7 +84,7 @@ func FuzzCheck(f *testing.F) {
 		if again, _, err := record.Cut(b); err != nil || again.MaxTimestamp() != facts.MaxTimestamp {
 			t.Fatalf("max timestamp %d, want %d: %v", b.MaxTimestamp(), facts.MaxTimestamp, err)
 		}
-		if again, err := Check(b, limit); err != nil || again != facts {
+		if again, _, err := Validate(b, limit); err != nil || again != facts {
 			t.Fatalf("the second time %+v, %v, first %+v", again, err, facts)
 		}
 	})

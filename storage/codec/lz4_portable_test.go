@@ -132,7 +132,7 @@ func TestLZ4BytesAfterTheFrameAreRejectedButStayReadable(t *testing.T) {
 	frame, _ := Compress(LZ4, nil, plain.Payload())
 	for name, trailer := range map[string]string{"empty": lz4CommonHeader + "\x00\x00\x00\x00", "skippable": "\x50\x2a\x4d\x18\x01\x00\x00\x00\xff"} {
 		b := plain.WithRecords(LZ4, slices.Concat(frame, []byte(trailer)))
-		if _, err := Check(b, 1<<20); !errors.Is(err, ErrCorrupt) {
+		if _, _, err := Validate(b, 1<<20); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s frame: got %v, want ErrCorrupt", name, err)
 		}
 		if got, err := Recompress(b, None, 0, 1<<20); !bytes.Equal(got, plain) {

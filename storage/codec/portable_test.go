@@ -34,7 +34,7 @@ func TestOnlyPortableCompressionIsAccepted(t *testing.T) {
 			payload = append(payload, bytes.Repeat(part, n)...)
 		}
 		b := plain.WithRecords(id, payload)
-		if _, err := Check(b, 1<<20); verdict == "ok" && err != nil || verdict != "ok" && !errors.Is(err, ErrCorrupt) {
+		if _, _, err := Validate(b, 1<<20); verdict == "ok" && err != nil || verdict != "ok" && !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: want %s, got %v", name, verdict, err)
 		}
 		// Compaction and lookups decompress in the same way.
@@ -60,7 +60,7 @@ func TestRecompressChangesOnlyTheCodec(t *testing.T) {
 				_, _, err = record.Cut(b)
 			}
 			if err == nil {
-				_, err = Check(b, len(plain))
+				_, _, err = Validate(b, len(plain))
 			}
 			if err != nil || b.Codec() != int8(id) {
 				t.Fatalf("%s at level %d: %v", names[id], level, err)

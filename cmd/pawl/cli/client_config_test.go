@@ -248,7 +248,7 @@ func TestLinkTakesLibrdkafkasFile(t *testing.T) {
 	if err != nil || fmt.Sprint(servers) != "[a:1]" {
 		t.Fatalf("got %v, %v", servers, err)
 	}
-	tlsConfig, mechanism, err := security.PackedClient(secret)
+	tlsConfig, mechanism, err := security.Host{}.PackedClient(secret)
 	if err != nil || tlsConfig.RootCAs == nil {
 		t.Fatalf("the link lacks the CA: %v", err)
 	}

@@ -1,7 +1,6 @@
 package runtest
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,10 +47,22 @@ func TestNamedFaultIsInjectedAndReplayed(t *testing.T) {
 
 func TestNamedFaultLeavesOtherDrawsUnchanged(t *testing.T) {
 	stall, all := parseFaults(t, "disk-stall")[0], parseFaults(t, "all")
-	others := slices.DeleteFunc(slices.Clone(all), func(f swarm.Fault) bool { return f == stall })
+	var others []string
+	for _, f := range all {
+		if f != stall {
+			others = append(others, f.String())
+		}
+	}
+	draw := func(seed uint64, faults []string) swarm.Config {
+		cfg, _, err := swarm.Options{Size: swarm.Full, Faults: strings.Join(faults, ",")}.Config(seed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cfg
+	}
 	enabled := 0
 	for seed := range uint64(600) {
-		with, without := swarm.Draw(seed, 0, 0, all), swarm.Draw(seed, 0, 0, others)
+		with, without := draw(seed, append(others, stall.String())), draw(seed, others)
 		if with.IntervalMillis(stall) > 0 {
 			enabled++
 		}

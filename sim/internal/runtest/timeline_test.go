@@ -32,10 +32,6 @@ func add(f *film.Film, p film.Increment) {
 }
 
 func TestPartsAddUpToTheTimeline(t *testing.T) {
-	all, err := swarm.ParseFaults("all")
-	if err != nil {
-		t.Fatal(err)
-	}
 	seeds := uint64(4)
 	if testing.Short() {
 		seeds = 1
@@ -44,7 +40,11 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 		var reel film.Streamer
 		var got film.Film
 		events, parts := 0, 0
-		r, err := sim.Run(plan.Of(seed, swarm.Draw(seed, 3, time.Second, all)), sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) []plan.Fault {
+		cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 3, Duration: time.Second, Faults: "all"}.Config(seed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := sim.Run(plan.Of(seed, cfg), sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) []plan.Fault {
 			if events++; events%100 == 0 {
 				parts++
 				add(&got, reel.Next(next))

@@ -17,7 +17,7 @@ func TestCompactsEveryStoredCodec(t *testing.T) {
 	repeat := append([]byte{byte(len(p)), 7 << 2}, p[:8]...)
 	repeat = append(append(repeat, 0x1d, 0x01, 0x11, 0x00, byte(len(p)-28)<<2), p[27:]...)
 	batches := []record.Batch{plain.WithRecords(codec.Snappy, repeat)}
-	if _, err := codec.Check(batches[0], 1000); err == nil {
+	if _, _, err := codec.Validate(batches[0], 1000); err == nil {
 		t.Fatal("Produce accepts the S2 batch")
 	}
 	for id := codec.Gzip; id <= codec.Zstd; id++ {

@@ -18,7 +18,6 @@ package balance
 
 import (
 	"errors"
-	"math"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
@@ -74,11 +73,4 @@ type Options struct {
 	AllowFewerRacks bool
 	// BestEffort skips partitions whose required changes are impossible.
 	BestEffort bool
-}
-
-// Plan returns the new replicas of each partition, in the order of partitions.
-func Plan(nodes []Node, partitions []Partition, opts Options) ([][]metadata.NodeID, error) {
-	p := NewPlanner(nodes, partitions, opts)
-	p.Run(math.MaxInt)
-	return p.Result()
 }

@@ -3,6 +3,7 @@ package balance
 import (
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -99,7 +100,7 @@ func TestResizingIsEvenAndNearTheLowerBound(t *testing.T) {
 		for i := after; i < before; i++ {
 			nodes[i].State = Draining
 		}
-		targets, err := Plan(nodes, partitions, Options{Rebalance: true})
+		targets, err := planAtOnce(nodes, partitions, Options{Rebalance: true})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -111,7 +112,7 @@ func TestResizingIsEvenAndNearTheLowerBound(t *testing.T) {
 		for i := range partitions {
 			partitions[i].Replicas = targets[i]
 		}
-		if again, _ := Plan(nodes, partitions, Options{Rebalance: true}); !reflect.DeepEqual(again, targets) {
+		if again, _ := planAtOnce(nodes, partitions, Options{Rebalance: true}); !reflect.DeepEqual(again, targets) {
 			t.Errorf("seed %d: a second plan changes the placement", seed)
 		}
 	}
@@ -133,12 +134,12 @@ func TestPlansRespectConstraints(t *testing.T) {
 			}
 		}
 		opts := Options{Rebalance: seed%2 == 0, BestEffort: seed%3 == 0}
-		targets, err := Plan(nodes, partitions, opts)
+		targets, err := planAtOnce(nodes, partitions, opts)
 		if err != nil && !opts.BestEffort {
 			continue
 		}
 		planned++
-		if again, _ := Plan(nodes, partitions, opts); err != nil || !reflect.DeepEqual(again, targets) {
+		if again, _ := planAtOnce(nodes, partitions, opts); err != nil || !reflect.DeepEqual(again, targets) {
 			t.Fatalf("seed %d: error %v, or two plans differ", seed, err)
 		}
 		for i, p := range partitions {
@@ -187,7 +188,7 @@ func TestBytesAreEvenedOutWhenCountsAreEqual(t *testing.T) {
 	for i := range partitions {
 		partitions[i].Replicas[0], partitions[i].Bytes = metadata.NodeID(i%4), int64(boolToInt(i%4 == 0))<<30
 	}
-	targets, err := Plan(nodes, partitions, Options{Rebalance: true})
+	targets, err := planAtOnce(nodes, partitions, Options{Rebalance: true})
 	if got := sum(4, partitions, targets); err != nil || spread(got.bytes) != 0 || spread(got.replicas) != 0 || got.copies != 12 {
 		t.Errorf("got %+v, %v; want six swaps", got, err)
 	}
@@ -201,7 +202,7 @@ func TestImpossiblePlansNameTheReason(t *testing.T) {
 		ErrOffline:     {ID: 2, Rack: "b", FreeBytes: plenty},
 	} {
 		p := Partition{Topic: "t", Replicas: []metadata.NodeID{0, 1}, ReplicationFactor: 2, Bytes: 100, Offline: want == ErrOffline}
-		if _, err := Plan([]Node{{Rack: "a"}, {ID: 1, Rack: "b", State: Draining}, spare}, []Partition{p, p}, Options{}); !errors.Is(err, want) {
+		if _, err := planAtOnce([]Node{{Rack: "a"}, {ID: 1, Rack: "b", State: Draining}, spare}, []Partition{p, p}, Options{}); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
@@ -211,7 +212,7 @@ func TestSlicesAreBoundedAndGiveTheSamePlan(t *testing.T) {
 	const sliceSteps = 5000
 	nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, 1000, 3, 1<<30)
 	nodes[0].State = Draining
-	want, err := Plan(nodes, partitions, Options{Rebalance: true})
+	want, err := planAtOnce(nodes, partitions, Options{Rebalance: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -235,9 +236,15 @@ func BenchmarkDoubleTheCluster(b *testing.B) {
 			nodes, partitions := layout(rand.New(rand.NewPCG(1, 1)), 12, 6, 3, count, 3, 1<<30)
 			var targets placement
 			for b.Loop() {
-				targets, _ = Plan(nodes, partitions, Options{Rebalance: true})
+				targets, _ = planAtOnce(nodes, partitions, Options{Rebalance: true})
 			}
 			b.ReportMetric(float64(sum(12, partitions, targets).copies), "copies")
 		})
 	}
+}
+
+func planAtOnce(nodes []Node, partitions []Partition, opts Options) ([][]metadata.NodeID, error) {
+	p := NewPlanner(nodes, partitions, opts)
+	p.Run(math.MaxInt)
+	return p.Result()
 }

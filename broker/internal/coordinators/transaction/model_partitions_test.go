@@ -71,7 +71,7 @@ func (m *model) writeMarker(p *modelPartition, b producer.Batch, changesLeader b
 	if !changesLeader {
 		return nil
 	}
-	p.producers, err = producer.Restore(p.producers.Snapshot(), 0)
+	p.producers, err = producer.RestoreParts(p.producers.Snapshot(), nil, 0)
 	m.Require(err == nil, "restore: %v", err)
 	p.producers.Truncate(p.end)
 	return replica.ErrNotLeader

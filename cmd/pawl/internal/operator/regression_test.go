@@ -178,7 +178,7 @@ func TestOnlyNodeWithTheStoreIsNotSafeToRestart(t *testing.T) {
 		}
 		w.storeAway, w.faulted = true, true
 		w.pass(10 * time.Second)
-		if reasons := leader.broker.UnsafeToRestart(1); len(reasons) == 0 || !strings.Contains(reasons[0], "object store") {
+		if reasons, _ := leader.broker.RestartEffects(); len(reasons) == 0 || !strings.Contains(reasons[0], "object store") {
 			w.fail(done, "the reasons not to stop node %d are %q", leader.id, reasons)
 		}
 		w.mountStore()

@@ -152,7 +152,7 @@ func acceptedMutations(samples []compressedSample) (reads []javaRead) {
 			}
 		}
 		b = b.WithRecords(b.Codec(), payload)
-		if _, err := codec.Check(b, 1<<20); err == nil && !seen[b.CRC()] {
+		if _, _, err := codec.Validate(b, 1<<20); err == nil && !seen[b.CRC()] {
 			seen[b.CRC()] = true
 			reads = append(reads, javaRead{fmt.Sprintf("%s %x", codec.Name(b.Codec()), payload), hex.EncodeToString(b), valuesCRC(b)})
 		}

@@ -72,7 +72,7 @@ func anyBatchMatches(matches func(b record.Batch, rest []byte) bool) func(d.Diff
 // bytes that are too few for another batch, an attribute that only a broker should set, inconsistent
 // producer fields, or offset deltas that are not consecutive.
 func isIrregular(b record.Batch, rest []byte) bool {
-	_, err := codec.Check(b, 1<<20)
+	_, _, err := codec.Validate(b, 1<<20)
 	hasTrailingBytes := len(rest) > 0 && len(rest) < record.HeaderSize
 	hasBrokerAttribute := b.LogAppendTime() || b.DeleteHorizon()
 	hasBadOffsetDelta := err != nil && strings.Contains(err.Error(), ": offset delta")
