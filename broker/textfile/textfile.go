@@ -5,13 +5,15 @@ package textfile
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // ErrEncoding reports input that cannot be decoded without guessing.
@@ -83,10 +85,10 @@ func decode(in *bufio.Reader) (io.Reader, error) {
 		return nil, fmt.Errorf("%w: apparently UTF-16 without a byte order mark; save the file as UTF-8", ErrEncoding)
 	case strings.HasPrefix(head, "\xff\xfe"):
 		in.Discard(2)
-		return &utf16Reader{in: in, order: binary.LittleEndian}, nil
+		return newUTF16Reader(in, unicode.LittleEndian, "\xfd\xff"), nil
 	case strings.HasPrefix(head, "\xfe\xff"):
 		in.Discard(2)
-		return &utf16Reader{in: in, order: binary.BigEndian}, nil
+		return newUTF16Reader(in, unicode.BigEndian, "\xff\xfd"), nil
 	case strings.HasPrefix(head, "\xef\xbb\xbf"):
 		in.Discard(3)
 	}
@@ -104,54 +106,24 @@ func looksLikeUTF16(head string) bool {
 	return bigEndian || littleEndian
 }
 
-// utf16Reader converts to UTF-8. Unlike golang.org/x/text, it rejects malformed input
-// instead of substituting U+FFFD.
-type utf16Reader struct {
-	in      *bufio.Reader
-	order   binary.ByteOrder
-	pending bytes.Buffer // converted, but not returned yet
-	err     error
+// strictUTF16 converts to UTF-8, and fails where its decoder would replace malformed input with U+FFFD.
+type strictUTF16 struct {
+	transform.Transformer
+	replacement []byte // U+FFFD as the input would spell it
 }
 
-func (u *utf16Reader) Read(p []byte) (int, error) {
-	// Block only for the first character. Convert more while p has room and a whole one, which takes up to
-	// four bytes, is already buffered.
-	for u.err == nil && (u.pending.Len() == 0 || (u.pending.Len() < len(p) && u.in.Buffered() >= 4)) {
-		var r rune
-		if r, u.err = u.readRune(); u.err == nil {
-			u.pending.WriteRune(r)
+func newUTF16Reader(in io.Reader, order unicode.Endianness, replacement string) io.Reader {
+	return transform.NewReader(in, strictUTF16{unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder(), []byte(replacement)})
+}
+
+func (s strictUTF16) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = s.Transformer.Transform(dst, src, atEOF)
+	srcPos := 0
+	for dstPos, r := range string(dst[:nDst]) {
+		if r == utf8.RuneError && !bytes.HasPrefix(src[srcPos:], s.replacement) {
+			return dstPos, srcPos, fmt.Errorf("%w: UTF-16 with an unpaired surrogate or an odd number of bytes", ErrEncoding)
 		}
+		srcPos += 2 * utf16.RuneLen(r)
 	}
-	if u.pending.Len() == 0 {
-		return 0, u.err
-	}
-	return u.pending.Read(p)
-}
-
-func (u *utf16Reader) readRune() (rune, error) {
-	first, err := u.readUnit()
-	if err != nil || !utf16.IsSurrogate(first) {
-		return first, err
-	}
-	second, err := u.readUnit()
-	if err != nil && err != io.EOF {
-		return 0, err
-	}
-	if r := utf16.DecodeRune(first, second); r != utf8.RuneError {
-		return r, nil
-	}
-	return 0, fmt.Errorf("%w: UTF-16 with an unpaired surrogate", ErrEncoding)
-}
-
-func (u *utf16Reader) readUnit() (rune, error) {
-	unit, err := u.in.Peek(2)
-	if len(unit) == 1 && err == io.EOF {
-		err = fmt.Errorf("%w: UTF-16 with an odd number of bytes", ErrEncoding)
-	}
-	if err != nil {
-		return 0, err
-	}
-	r := rune(u.order.Uint16(unit))
-	u.in.Discard(2)
-	return r, nil
+	return nDst, nSrc, err
 }

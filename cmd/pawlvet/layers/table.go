@@ -119,5 +119,6 @@ var (
 		"github.com/klauspost/compress",
 		"github.com/pierrec/lz4/v4",
 		"golang.org/x/sys",
+		"golang.org/x/text",
 	}
 )
