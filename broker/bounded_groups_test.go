@@ -34,7 +34,12 @@ func init() {
 			{name: "scrape", run: scrapeGroups},
 		},
 	}, stateKind{
-		name: "groups", small: 300, full: 100_000, settings: fewShards(), fill: abandonGroups,
+		name: "abandoned groups", small: 300, full: 100_000, fill: abandonGroups,
+		settings: fewShards(metadata.Config{Name: "pawl.offsets.max.abandoned.groups", Value: fmt.Sprint(maxAbandoned)}),
+		chores:   []chore{{name: "expire the oldest", run: expireAbandonedGroups}},
+	}, stateKind{
+		name: "groups", small: 300, full: 100_000, fill: abandonGroups,
+		settings: fewShards(metadata.Config{Name: "offsets.retention.minutes", Value: "10080"}),
 		chores: []chore{
 			{name: "list", run: (*steppedNode).wantGroups, bytesPerItem: listed},
 			{name: "list each shard", run: listEachShard, bytesPerItem: listed / 2},
@@ -81,7 +86,15 @@ func init() {
 	})
 }
 
-const offsetsPerGroup = 12
+const offsetsPerGroup, maxAbandoned = 12, 100
+
+func expireAbandonedGroups(n *steppedNode, _ int) {
+	n.skipWeeks()
+	n.runFor(21 * time.Minute)
+	if kept := len(n.ask(&kmsg.ListGroupsRequest{Version: 5}).(*kmsg.ListGroupsResponse).Groups); kept > maxAbandoned {
+		n.tb.Fatalf("%d groups are kept, want at most %d", kept, maxAbandoned)
+	}
+}
 
 func abandonedID(i int) string { return fmt.Sprint("console-consumer-", i*7919%1_000_003) }
 
