@@ -83,7 +83,8 @@ func newPeer(s settings, protocol Protocol, mechanismKey string, o Options) (p *
 
 	for _, key := range []string{"pawl.peer.principals", "pawl.peer.security.mode"} {
 		if protocol == Plaintext && s.props[key] != "" {
-			return nil, s.errorf(key, "nodes do not authenticate, because listener %s is PLAINTEXT in listener.security.protocol.map", l.Name)
+			return nil, s.errorf(key, "nodes do not authenticate, because listener %s is PLAINTEXT; "+
+				"give it a secure protocol in listener.security.protocol.map, as with %[1]s:SSL, or remove this setting", l.Name)
 		}
 	}
 	for _, principal := range l.gate.Nodes {

@@ -62,7 +62,8 @@ With --whole, the input is a single record, byte for byte unless --encode reads 
 
 With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
 headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.
-The command stops at a record that is already older than the topic's retention.
+The command stops at a record that is already older than the topic's retention. Without DESCRIBE_CONFIGS on the topic,
+it can only warn that it has not checked.
 
 With --encode, each value is JSON, and is encoded with the latest schema of the subject TOPIC-value: Avro, Protobuf or
 JSON Schema. --encode-key does the same for keys. A line that does not match is reported and skipped, and the
@@ -232,6 +233,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.printWarnings(a.Err)
+	p.warnOfUncheckedRetention()
 	err = a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})

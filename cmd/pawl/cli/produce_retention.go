@@ -34,6 +34,14 @@ func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err
 		timestamp.UTC().Format(time.RFC3339), p.app.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
 }
 
+// warnOfUncheckedRetention says that records with explicit timestamps were produced without checkRetention's protection.
+func (p *producer) warnOfUncheckedRetention() {
+	if p.hasTimestamps && len(p.settings) == 0 {
+		fmt.Fprintf(p.app.Err, "warning: the records keep their timestamps, and topic %s deletes those that are older than its retention; "+
+			"checking that needs DESCRIBE_CONFIGS on the topic\n", p.result.Topic)
+	}
+}
+
 // loadSettings has the topic auto-created, as the first record would, and returns its settings. They are empty if the
 // topic does not exist, or the user may not read them.
 func (p *producer) loadSettings(ctx context.Context) (map[string]string, error) {

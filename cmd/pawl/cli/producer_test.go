@@ -38,6 +38,11 @@ func TestProduceDescribesConfigsOnlyIfNeededAndAllowed(t *testing.T) {
 	if describes.Load() == 0 {
 		t.Error("the batches were sized without the topic's limit")
 	}
+	asWriter := strings.Fields("produce t --records -X security.protocol=SASL_PLAINTEXT -X sasl.password=secret -X sasl.username=writer")
+	code, _, stderr := pawl{t, c.ListenAddrs()[0]}.run(`{"value":"old","timestamp":1}`, asWriter...)
+	if code != ExitOK || !strings.Contains(stderr, "needs DESCRIBE_CONFIGS") {
+		t.Errorf("an old record whose retention is unknown: exit %d, %s", code, stderr)
+	}
 }
 
 func TestProduceFindsTagAnywhere(t *testing.T) {

@@ -203,6 +203,8 @@ func (l featureLevels) notices(severalDirs bool) []problem {
 		text += ", so retention and compaction are off"
 	} else if severalDirs && l.finalized < metadata.LevelLogDirs {
 		text += ", so only the first data directory of a node gets replicas"
+	} else if l.finalized >= metadata.LevelClusterDefaults {
+		text += ", which happens a day after all nodes run the new release without " + metadata.PinConfig
 	}
 	return []problem{{Kind: upgradePending, Text: text + ": see pawl cluster upgrade --dry-run"}}
 }
