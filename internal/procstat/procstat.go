@@ -3,36 +3,23 @@
 package procstat
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"time"
-)
 
-// clockTick is the unit of /proc/PID/stat on every Linux machine.
-const clockTick = time.Second / 100
+	"github.com/prometheus/procfs"
+)
 
 // CPU returns the user and system time of a process.
 func CPU(pid int) (time.Duration, error) {
-	stat, err := os.ReadFile(procPath(pid, "stat"))
+	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return 0, err
 	}
-	// The second field is the command name in parentheses, which may contain spaces and parentheses. The
-	// indexes count from the field after it; see proc(5).
-	const utimeIndex, stimeIndex = 11, 12
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) <= stimeIndex {
-		return 0, fmt.Errorf("%s: too few fields in %q", procPath(pid, "stat"), stat)
-	}
-	user, err := strconv.ParseInt(fields[utimeIndex], 10, 64)
-	if err != nil {
-		return 0, err
-	}
-	system, err := strconv.ParseInt(fields[stimeIndex], 10, 64)
-	return time.Duration(user+system) * clockTick, err
+	stat, err := process.Stat()
+	return time.Duration(stat.CPUTime() * float64(time.Second)), err
 }
 
 // MemoryBytes returns a field of /proc/PID/status, such as VmRSS or its peak, VmHWM.
