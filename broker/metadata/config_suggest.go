@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/agnivade/levenshtein"
 )
 
 // maxSuggestionDistance is the edit distance up to which a name is suggested.
@@ -29,7 +31,10 @@ func SuggestConfig(name string, table []*ConfigDef) string {
 	best := ""
 	limit := maxSuggestionDistance
 	for _, d := range table {
-		if distance := editDistance(name, d.Name, limit); distance <= limit {
+		if max(len(name)-len(d.Name), len(d.Name)-len(name)) > limit {
+			continue // this bounds the work for a long name
+		}
+		if distance := levenshtein.ComputeDistance(name, d.Name); distance <= limit {
 			best = d.Name
 			limit = distance - 1
 		}
@@ -44,30 +49,4 @@ func unknownConfig(sentinel error, resource, name string, table []*ConfigDef) er
 		return fmt.Errorf("%w: unknown %s config %q; did you mean %s?", sentinel, resource, name, suggestion)
 	}
 	return fmt.Errorf("%w: unknown %s config %q", sentinel, resource, name)
-}
-
-// editDistance returns the Levenshtein distance, or any number above limit if it is above.
-func editDistance(a, b string, limit int) int {
-	if max(len(a)-len(b), len(b)-len(a)) > limit {
-		return limit + 1
-	}
-	// After i rounds, row[j] is the distance between a[:i] and b[:j]. The minimum of the row never
-	// decreases, so the loop stops once that exceeds the limit.
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 0; i < len(a) && slices.Min(row) <= limit; i++ {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -115,6 +115,7 @@ var (
 		"go.etcd.io/raft/v3",
 		"google.golang.org/protobuf/proto",              // raft's messages
 		"google.golang.org/protobuf/encoding/protowire", // fields that are added to them
+		"github.com/agnivade/levenshtein",
 		"github.com/google/btree",
 		"github.com/klauspost/compress",
 		"github.com/pierrec/lz4/v4",
