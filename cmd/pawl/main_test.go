@@ -280,7 +280,7 @@ func TestClusterOutlivesItsController(t *testing.T) {
 
 // TestGroupIsExplained: how far it is, what becomes of that, and who made it rebalance.
 func TestGroupIsExplained(t *testing.T) {
-	d := develop(t, 1)
+	d := develop(t, 1, "--set", "offsets.retention.minutes=10080")
 	d.ok(numbered(0, 5), "produce", "orders")
 	if got := d.ok("", "consume", "orders", "--group", "billing", "--count", "3"); got != numbered(0, 3) {
 		t.Errorf("consumed %q", got)
