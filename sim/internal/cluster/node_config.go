@@ -102,7 +102,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			Setting("offsets.topic.replication.factor", run.Replication),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))
-		if !run.Resizes() {
+		if !run.Resizes() && run.MinISR > 0 { // only a script has none
 			settings = append(settings, Setting("min.insync.replicas", run.MinISR))
 		}
 		settings = append(settings, c.internalTopicSettings()...)

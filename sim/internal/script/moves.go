@@ -109,6 +109,10 @@ func planMoves(e *env) {
 
 // growInternalTopic creates an internal topic while a node takes no replicas.
 func growInternalTopic(e *env) {
+	if e.oneIn(2) {
+		drainBesideDeadBroker(e)
+		return
+	}
 	e.boot(2, 1)
 	e.configure(brokerResource(2), metadata.CordonConfig, "*")
 	e.request(1, (&kafka.NewTopic{Name: metadata.ConsumerOffsets, Partitions: -1, Replication: -1}).Request())
@@ -117,6 +121,24 @@ func growInternalTopic(e *env) {
 	e.configure(brokerResource(2), metadata.CordonConfig, "")
 	e.await("the topic grows", e.RateLimited(func() bool { return replicas() == cluster.OffsetsPartitions }))
 	e.settle()
+}
+
+// drainBesideDeadBroker drains a broker while the only other one that could take its replica is down. The topic must not shrink.
+func drainBesideDeadBroker(e *env) {
+	const drained, spare = 1, 4 // they share a rack
+	e.boot(4, 1)
+	e.configure(brokerResource(spare), metadata.CordonConfig, "*")
+	e.request(1, (&kafka.NewTopic{Name: topic, Partitions: 1, Replication: -1}).Request())
+	e.configure(brokerResource(spare), metadata.CordonConfig, "")
+	e.kill(spare)
+	e.settle()
+	drain := wire.BalanceRequest{Action: wire.BalanceDrain, Nodes: []node{drained}}
+	e.request(1, drain.Request(), kerr.InvalidReplicaAssignment)
+	e.start(spare)
+	e.settle()
+	e.request(1, drain.Request())
+	e.await("the replica moves", e.RateLimited(func() bool { return !slices.Contains(e.partition().Replicas, drained) }))
+	e.requireEqual("the number of replicas", len(e.partition().Replicas), 3)
 }
 
 // throttleReplica copies a log under the leader's or the follower's throttle, and then lifts the throttle (KIP-73).

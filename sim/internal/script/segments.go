@@ -4,6 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -46,7 +51,22 @@ func rollSegments(e *env) {
 		got = append(got, s.Base)
 	}
 	e.requireEqual("the base offsets of the segments", got, bases)
-	e.configure(topic, "retention.ms", fmt.Sprint(int64(retention)))
+	if e.oneIn(3) {
+		e.restoreWithRetention(fmt.Sprint(int64(retention)))
+	} else {
+		e.configure(topic, "retention.ms", fmt.Sprint(int64(retention)))
+	}
 	e.await("old segments expire", func() bool { return e.replica(1).LogStart >= logStart })
 	e.requireEqual("the log start offset", e.replica(1).LogStart, logStart)
+}
+
+// restoreWithRetention treats the topic's records as restored ones, whose retention must wait until it is released.
+func (e *env) restoreWithRetention(millis string) {
+	e.configure(topic, metadata.RestorePendingConfig, "true")
+	e.configure(topic, "retention.ms", millis)
+	e.configure(topic, metadata.RestorePendingConfig, "false")
+	e.never(time.Second, "a restored record expires", func() bool { return e.replica(1).LogStart > 0 })
+	release := kafka.SetConfigRequest(kmsg.ConfigResourceTypeTopic, topic, "retention.ms", millis)
+	wire.SetTag(&release.Resources[0].UnknownTags, wire.TagTrashSkip, 1)
+	e.request(1, release)
 }

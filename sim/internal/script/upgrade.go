@@ -26,7 +26,9 @@ func upgradeWithoutOperator(e *env) {
 	e.level = pick(e.rng, metadata.NewestLevel-1, metadata.NewestLevel-1, metadata.LevelClusterDefaults, metadata.LevelClusterDefaults-1)
 	r := releases{maxLevels: map[node]metadata.FeatureLevel{1: e.level, 2: e.level, last: e.level}}
 	e.observers = append(e.observers, r)
+	e.config.MinISR = 0 // so that the default rises with the level
 	e.boot(3, pick[int64](e.rng, 1, 3))
+	e.create(topic, 1, 1, 2, last)
 	deploy := func(n node, maxLevel metadata.FeatureLevel) {
 		r.maxLevels[n] = maxLevel
 		e.restart(n)
