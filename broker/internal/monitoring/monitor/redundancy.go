@@ -57,7 +57,7 @@ func (r *redundancy) update(image metadata.Image) {
 		case oneReplica > 0:
 			next := advice.New("run `pawl topic replicas %s %d`", t.Name, min(usable, metadata.FullReplicas))
 			if topicsCanGrow && !metadata.IsInternal(t.Name) {
-				next = advice.New("run `pawl topic replicas --auto`, which replicates every topic")
+				next = advice.New("to replicate every topic, run `pawl topic replicas --auto`")
 			}
 			r.add(health.SingleReplica, t, oneReplica, "would not survive the loss of one disk", next)
 		case oneRack == 0:

@@ -27,7 +27,7 @@ func TestAdviceMakesTopicsSurviveADiskOrARack(t *testing.T) {
 	awaitAdvice := func(want string) (lines [][]string) {
 		testcluster.Await(t, func() error {
 			out, err := c.Run("cluster", "health")
-			lines = regexp.MustCompile(`advice: (\S+): .* one (\w+); run pawl (.*)`).FindAllStringSubmatch(out, -1)
+			lines = regexp.MustCompile(`advice: (\S+): .* one (\w+); .*run pawl (.*)`).FindAllStringSubmatch(out, -1)
 			got := ""
 			for _, line := range lines {
 				got += line[1] + ":" + line[2] + " "
