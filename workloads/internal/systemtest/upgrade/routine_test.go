@@ -64,7 +64,8 @@ func newSite(t *testing.T, binary string) *site {
 	for name, size := range map[string]int{"one": 1, "new": 1, "three": 3} {
 		s.registries[name] = testcluster.FreeAddress(t)
 		c := testcluster.New(t, binary, size, "pawl.trash.retention.ms=86400000", "super.users=User:ANONYMOUS",
-			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+			"offsets.retention.minutes=10080") // without it, groups have no expiry time to compare
 		c.Nodes[0].Settings = append(c.Nodes[0].Settings, "pawl.registry.listen="+s.registries[name])
 		c.Start()
 		s.clusters[name] = c
