@@ -243,7 +243,6 @@ func TestWaitReturnsWhyTheNodeGaveUp(t *testing.T) {
 
 // network counts.
 type network struct {
-	discardNetwork
 	replies, flushes int
 	unflushed        int
 }
