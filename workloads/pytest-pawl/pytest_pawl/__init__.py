@@ -1,6 +1,7 @@
 """A pytest plugin with the fixture `pawl`: a cluster of three nodes whose faults a test orders."""
 
 import json
+import os
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -27,7 +28,9 @@ class Pawl:
 
     def create_topic(self, name: str, partitions: int = 1) -> None:
         command = ["pawl", "topic", "create", name, "--partitions", str(partitions), "--brokers", self.brokers]
-        subprocess.run(command, check=True)
+        # The user's client settings are for another cluster.
+        env = {key: value for key, value in os.environ.items() if not key.startswith("PAWL_")}
+        subprocess.run(command, env=env, check=True)
 
     def fault(self, name: str, **fields: str | int) -> int:
         """Returns the id of a fault once it is in force."""

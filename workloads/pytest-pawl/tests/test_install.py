@@ -59,6 +59,22 @@ def test_install_from_a_path(programs: Path, tmp_path: Path) -> None:
     assert " 2 passed in " in run_project(programs, tmp_path)
 
 
+def test_plugin_named_in_conftest(programs: Path, tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text('pytest_plugins = ["pytest_pawl"]')
+    assert " 2 passed in " in run_project(programs, tmp_path)
+
+
+def test_plugin_named_by_flag(programs: Path, tmp_path: Path) -> None:
+    assert " 2 passed in " in run_project(programs, tmp_path, "-p", "pytest_pawl")
+
+
+def test_client_settings_of_another_cluster(programs: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "client.properties").write_text("security.protocol=SSL")
+    monkeypatch.setenv("PAWL_COMMAND_CONFIG", str(tmp_path / "client.properties"))
+    (tmp_path / "test_topic.py").write_text('def test_topic(pawl):\n    pawl.create_topic("orders")')
+    assert " 1 passed in " in run_project(programs, tmp_path, "test_topic.py")
+
+
 def test_install_from_a_git_url(tmp_path: Path) -> None:
     repository, project = tmp_path / "repository", tmp_path / "project"
     shutil.copytree(PLUGIN, repository / PLUGIN.relative_to(SOURCE))  # a clone would lack uncommitted changes
@@ -69,7 +85,7 @@ def test_install_from_a_git_url(tmp_path: Path) -> None:
     assert " 2 passed in " in run_project(install(tmp_path, "git+", PAWL_URL=repository.as_uri()), project)
 
 
-@pytest.mark.parametrize("args", [[], ["-p", "no:pawl"]], ids=["beside the plugin", "alone"])
+@pytest.mark.parametrize("args", [[], ["-p", "no:pytest_pawl"]], ids=["beside the plugin", "alone"])
 def test_released_conftest_keeps_working(programs: Path, tmp_path: Path, args: list[str]) -> None:
     (tmp_path / "conftest.py").write_bytes(subprocess.check_output(["git", "show", RELEASED_CONFTEST], cwd=SOURCE))
     assert " 2 passed in " in run_project(programs, tmp_path, *args, module="conftest")
