@@ -29,5 +29,5 @@ func TestBodiesAreReadAsEditorsSaveThem(t *testing.T) {
 	}
 	f.callRegistry("GET /subjects/s/versions", 200, "[1]", as("admin"))
 	f.callRegistry(register+"{\"schema\":\"gr\xf6\xdfe\"}", 400, "send UTF-8", as("admin"))
-	f.callRegistry(register+"{\x00}\x00", 400, "UTF-16 without a byte order mark", as("admin"))
+	f.callRegistry(register+"{\x00}\x00", 400, "invalid character", as("admin"))
 }

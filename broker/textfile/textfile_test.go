@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -29,18 +28,12 @@ func TestEverySavedFormGivesTheSameText(t *testing.T) {
 	})
 }
 
-func TestErrorsNameTheEncoding(t *testing.T) {
-	for file, want := range map[string]string{
-		"\xff\xfe\x00\x00":      "UTF-32",
-		"\x00\x00\xfe\xff":      "UTF-32",
-		"a\x00=\x00":            "without a byte order mark",
-		"\x00a\x00=":            "without a byte order mark",
-		"\xff\xfea\x00b":        "odd number",
-		"\xff\xfe\x3d\xd8":      "unpaired",
-		"\xff\xfe\x3d\xd8a\x00": "unpaired",
-	} {
-		if _, err := Normalize([]byte(file)); !errors.Is(err, ErrEncoding) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %q", file, err, want)
+func TestLongUTF16ReadByteByByte(t *testing.T) {
+	want := strings.Repeat("😀é\n", 5000)
+	file, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+strings.ReplaceAll(want, "\n", "\r\n"))))
+	for _, r := range []io.Reader{bytes.NewReader(file), iotest.OneByteReader(bytes.NewReader(file))} {
+		if got, err := io.ReadAll(NewReader(r)); err != nil || string(got) != want {
+			t.Errorf("got %d bytes, %v; want %d", len(got), err, len(want))
 		}
 	}
 }

@@ -1,14 +1,11 @@
 package scenariofile
 
 import (
-	"errors"
 	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const sample = `zones:
@@ -125,7 +122,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file []byte) {
 		s, err := Parse(file)
 		if err != nil {
-			if !located.MatchString(err.Error()) && !errors.Is(err, textfile.ErrEncoding) && len(file) <= MaxFileBytes {
+			if !located.MatchString(err.Error()) && len(file) <= MaxFileBytes {
 				t.Fatalf("no line in %q", err)
 			}
 			return

@@ -24,8 +24,8 @@ func TestProduceSavedFiles(t *testing.T) {
 		{file: "a\n\xe9\n", records: "=a;=\xe9;", stderr: "line 2 is the first that is not UTF-8"},
 		{file: "\xff\xfea\r\n\nb\rc", flags: "--raw", records: "=\xff\xfea\r;=;=b\rc;"},
 		{file: "a:1\n\nb:2\nc\nd:4\n", flags: keyed, records: clean, code: ExitFailure, stderr: "2 records acknowledged before the error: line 4"},
-		{file: "\xff\xfea\x00\n\x00b\x00c", records: "=a;", code: ExitFailure, stderr: "1 record acknowledged before the error: line 2"},
-		{file: "a\x00b\x00", code: ExitFailure, stderr: "UTF-16"},
+		{file: "\xff\xfea\x00\n\x00b\x00c", records: "=a;=b\ufffd;"},
+		{file: "a\x00b\x00", records: "=a\x00b\x00;"},
 		{file: strings.Repeat("x", maxBatchBytes+1<<20), code: ExitFailure, stderr: "maximum record size"},
 	} {
 		topic, path := fmt.Sprint("t", i), filepath.Join(t.TempDir(), "records")

@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"unicode/utf8"
@@ -59,8 +58,6 @@ func (r *lineReader) forEach(f func(line []byte, number int64) error) error {
 		switch {
 		case last && len(line) == 0:
 			return nil
-		case errors.Is(err, textfile.ErrEncoding):
-			return fmt.Errorf("line %d: %w (--raw produces the bytes unchanged)", number, err)
 		case err != nil && !last:
 			return fmt.Errorf("read line %d: %w", number, err)
 		case r.skipBlank && len(bytes.TrimSpace(line)) == 0:

@@ -2,7 +2,7 @@ package access
 
 import (
 	"bytes"
-	"fmt"
+	"errors"
 	"io"
 	"unicode/utf8"
 
@@ -12,12 +12,12 @@ import (
 // DecodeText converts a JSON body, which may be a file as an editor has saved it, to UTF-8 without a byte order mark.
 // It rejects legacy encodings, whose characters package json would replace. A body in UTF-8 is not copied.
 func DecodeText(body []byte) ([]byte, error) {
-	if utf8.Valid(body) && bytes.IndexByte(body, 0) < 0 { // zeros suggest UTF-16 without a mark
+	if utf8.Valid(body) {
 		return bytes.TrimPrefix(body, []byte("\ufeff")), nil
 	}
 	text, err := textfile.Normalize(body)
 	if err == nil && !utf8.Valid(text) {
-		return nil, fmt.Errorf("%w: neither UTF-8 nor UTF-16; send UTF-8", textfile.ErrEncoding)
+		return nil, errors.New("unsupported text encoding: neither UTF-8 nor UTF-16; send UTF-8")
 	}
 	return text, err
 }
