@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 )
@@ -181,10 +182,10 @@ func (r *runner) runClient(ctx, mainPhase context.Context, id history.Client) {
 		r.changed.Broadcast()
 		r.mu.Unlock()
 		if result.Outcome != history.OK {
-			sleep(ctx, r.config.Backoff)
+			franz.Sleep(ctx, r.config.Backoff)
 		}
 		if r.config.Interval > 0 {
-			sleep(mainPhase, time.Duration(rng.Int64N(2*int64(r.config.Interval)))-time.Duration(r.now()-call))
+			franz.Sleep(mainPhase, time.Duration(rng.Int64N(2*int64(r.config.Interval)))-time.Duration(r.now()-call))
 		}
 	}
 }
@@ -233,11 +234,4 @@ func (r *runner) do(ctx context.Context, p *producers, q *requester, op workload
 		return p.txn.end(ctx, op)
 	}
 	return q.do(ctx, op)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

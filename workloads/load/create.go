@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // partitionStep is how many partitions one request adds to a large topic. It is safely below the
@@ -37,7 +39,7 @@ func CreateTopic(ctx context.Context, cfg Config) error {
 		if _, err := awaitLeaders(ctx, cfg); !grown || !errors.Is(err, ErrConfig) {
 			return err
 		}
-		if err := backOff(ctx); err != nil {
+		if err := franz.Sleep(ctx, retryBackoff); err != nil {
 			return err
 		}
 	}
@@ -72,7 +74,7 @@ func retryRequest(ctx context.Context, cfg Config, request kmsg.Request, code fu
 		if err := kerr.ErrorForCode(code(response)); !kerr.IsRetriable(err) {
 			return err
 		}
-		if err := backOff(ctx); err != nil {
+		if err := franz.Sleep(ctx, retryBackoff); err != nil {
 			return err
 		}
 	}

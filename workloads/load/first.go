@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // startupRetryBackoff is the delay between the attempts of ProduceFirstRecord. It is short enough not to
@@ -64,12 +66,8 @@ func retryDuringStartup(ctx context.Context, addr string, request kmsg.Request, 
 		case !errors.Is(err, syscall.ECONNREFUSED) && !kerr.IsRetriable(err):
 			return err
 		}
-		timer := time.NewTimer(startupRetryBackoff)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return fmt.Errorf("%w: last error: %w", ctx.Err(), err)
-		case <-timer.C:
+		if ended := franz.Sleep(ctx, startupRetryBackoff); ended != nil {
+			return fmt.Errorf("%w: last error: %w", ended, err)
 		}
 	}
 }
@@ -92,7 +90,7 @@ func AwaitBrokers(ctx context.Context, addr string, brokers int) error {
 		if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
 			return err
 		}
-		if err := backOff(ctx); err != nil {
+		if err := franz.Sleep(ctx, retryBackoff); err != nil {
 			return err
 		}
 	}

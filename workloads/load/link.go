@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 // This file is the minimal Kafka client of the raw drivers, Produce and Fetch. They send pre-encoded requests instead
@@ -144,7 +146,7 @@ func awaitLeaders(ctx context.Context, cfg Config) (map[string][]int32, error) {
 		if !kerr.IsRetriable(err) {
 			return nil, fmt.Errorf("metadata of topic %s: %w", cfg.Topic, err)
 		}
-		if err := backOff(ctx); err != nil {
+		if err := franz.Sleep(ctx, retryBackoff); err != nil {
 			return nil, err
 		}
 	}
@@ -216,16 +218,4 @@ func addressesOf(response *kmsg.MetadataResponse) map[int32]string {
 		addrs[b.NodeID] = net.JoinHostPort(b.Host, fmt.Sprint(b.Port))
 	}
 	return addrs
-}
-
-// backOff waits before a retry, or returns the error of ctx if that ends first.
-func backOff(ctx context.Context) error {
-	timer := time.NewTimer(retryBackoff)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 )
 
@@ -66,9 +67,9 @@ func whileStalling(drive driver) driver {
 		stallErr := make(chan error)
 		go func() {
 			var err error
-			for err == nil && sleep(stalling, stallTime) == nil {
+			for err == nil && franz.Sleep(stalling, stallTime) == nil {
 				err = victim.Signal(syscall.SIGSTOP)
-				sleep(stalling, stallTime) // ends early with the measurement
+				franz.Sleep(stalling, stallTime) // ends early with the measurement
 				err = errors.Join(err, victim.Signal(syscall.SIGCONT))
 			}
 			stallErr <- err
@@ -109,7 +110,7 @@ func killVictim(ctx context.Context, t *topic) (results.Sample, error) {
 
 // restoreLeaders fails until every replica is in sync and the preferred ones lead, for which it asks.
 func (t *topic) restoreLeaders(ctx context.Context) error {
-	if err := cmp.Or(sleep(ctx, 200*time.Millisecond), t.deployment.awaitReady(ctx)); err != nil {
+	if err := cmp.Or(franz.Sleep(ctx, 200*time.Millisecond), t.deployment.awaitReady(ctx)); err != nil {
 		return err
 	}
 	topics, err := t.admin.ListTopics(ctx, t.name)

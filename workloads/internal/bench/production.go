@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 	"github.com/pawlbroker/pawl/workloads/load"
@@ -216,7 +217,7 @@ func (d *deployment) scrape(ctx context.Context) error {
 		if _, err := d.get(ctx, d.Nodes[i%d.nodes], "/metrics"); err != nil && ctx.Err() == nil {
 			return err
 		}
-		sleep(ctx, scrapeInterval/time.Duration(d.nodes))
+		franz.Sleep(ctx, scrapeInterval/time.Duration(d.nodes))
 	}
 	return nil
 }

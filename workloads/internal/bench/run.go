@@ -20,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/cluster"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/disk"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
@@ -308,7 +309,7 @@ func (s *suite) awaitIdle(ctx context.Context) error {
 	runtime.GC()
 	for range maxWait / interval {
 		before := s.brokersCPU(nil)
-		if err := sleep(ctx, interval); err != nil {
+		if err := franz.Sleep(ctx, interval); err != nil {
 			return err
 		}
 		if s.brokersCPU(nil)-before <= idleCPU {
@@ -374,15 +375,6 @@ func summarize(r row, cell results.Cell) string {
 	return strings.Join(parts, " ")
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
 // retryUntilSuccess repeats try until it succeeds or ctx ends. It does not retry UNSUPPORTED_VERSION.
 func retryUntilSuccess(ctx context.Context, try func() error) error {
 	for {
@@ -390,7 +382,7 @@ func retryUntilSuccess(ctx context.Context, try func() error) error {
 		if err == nil || errors.Is(err, kerr.UnsupportedVersion) {
 			return err
 		}
-		if sleepErr := sleep(ctx, 20*time.Millisecond); sleepErr != nil {
+		if sleepErr := franz.Sleep(ctx, 20*time.Millisecond); sleepErr != nil {
 			return err
 		}
 	}

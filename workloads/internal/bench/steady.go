@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/bench/results"
 )
 
@@ -44,7 +45,7 @@ func (t *topic) meterThirds(ctx context.Context, rate int) (results.Sample, erro
 		start := time.Now()
 		before, beforeErr := d.Usage()
 		writtenBefore, _ := d.suite.writtenBytes()
-		sleepErr := sleep(ctx, t.options.rateDuration/3)
+		sleepErr := franz.Sleep(ctx, t.options.rateDuration/3)
 		after, afterErr := d.Usage()
 		if err := cmp.Or(beforeErr, sleepErr, afterErr); err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
@@ -254,7 +255,7 @@ func measureIdle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 	if err := p.awaitReady(ctx); err != nil {
 		return nil, err
 	}
-	if err := sleep(ctx, min(cfg.Settle, 2*time.Second)); err != nil {
+	if err := franz.Sleep(ctx, min(cfg.Settle, 2*time.Second)); err != nil {
 		return nil, err
 	}
 	// VmRSS is the resident memory.
@@ -281,7 +282,7 @@ func measureIdle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 			return nil, err
 		}
 	}
-	if err := sleep(ctx, cfg.Settle); err != nil {
+	if err := franz.Sleep(ctx, cfg.Settle); err != nil {
 		return nil, err
 	}
 	memoryAfter, err := p.memoryBytes("VmRSS")
@@ -294,7 +295,7 @@ func measureIdle(ctx context.Context, p *Process, cfg Config) (Sample, error) {
 		return nil, err
 	}
 	began := time.Now()
-	if err := sleep(ctx, cfg.Idle); err != nil {
+	if err := franz.Sleep(ctx, cfg.Idle); err != nil {
 		return nil, err
 	}
 	cpuAfter, err := p.cpuTime()
@@ -377,15 +378,4 @@ func measureManyPartitions(ctx context.Context, p *Process, cfg Config) (Sample,
 func medianDuration(d []time.Duration) time.Duration {
 	sorted := slices.Sorted(slices.Values(d))
 	return sorted[len(sorted)/2]
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -106,7 +108,7 @@ func (b *bystander) start(ctx context.Context, r *row) (await func()) {
 	var running sync.WaitGroup
 	for _, p := range probes(r) {
 		running.Go(func() {
-			for sleep(ctx, bystanderPause) {
+			for franz.Sleep(ctx, bystanderPause) == nil {
 				start := time.Now()
 				p.succeed(ctx) // fails only at the end, and that wait counts too
 				w := wait{kmsg.NameForKey(p.request.Key()), time.Now(), time.Since(start)}

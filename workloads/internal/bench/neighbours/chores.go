@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -34,7 +36,7 @@ var chores = []phase{
 	{"metadata snapshot", (*row).forceSnapshot},
 	{"coordinator load", (*row).moveCoordinators},
 	{"monitoring", func(_ *row, ctx context.Context) error { // a window of the predictor, and two of the monitor
-		sleep(ctx, 2*time.Second)
+		franz.Sleep(ctx, 2*time.Second)
 		return ctx.Err()
 	}},
 	{"count", (*row).checkCount},

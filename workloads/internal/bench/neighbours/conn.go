@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/conformance"
 )
 
@@ -104,17 +105,8 @@ func retry(ctx context.Context, interval time.Duration, try func() error) (last 
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if !sleep(ctx, interval) {
+		if franz.Sleep(ctx, interval) != nil {
 			return fmt.Errorf("timed out: %w", last)
 		}
 	}
-}
-
-// sleep reports false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const (
@@ -87,12 +89,12 @@ func (r *row) runMember(ctx context.Context, heartbeat func(*conn) (int16, error
 			if code, err := heartbeat(c); code != 0 || err != nil {
 				return errors.Join(kerr.ErrorForCode(code), err)
 			}
-			if report(nil); !sleep(ctx, heartbeatInterval) {
+			if report(nil); franz.Sleep(ctx, heartbeatInterval) != nil {
 				return nil
 			}
 		}
 	}
-	for report(session()); sleep(ctx, heartbeatInterval); {
+	for report(session()); franz.Sleep(ctx, heartbeatInterval) == nil; {
 		report(session())
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/xdg-go/scram"
+
+	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
 const password = "secret"
@@ -32,7 +34,7 @@ func (r *row) reconnectSecured(ctx context.Context) error {
 	user, err := scram.SHA512.NewClient(neighbourID, password, "") // hashes the password only once
 	for round := 0; round < 3 && err == nil; round++ {
 		err = parallel(ctx, r.size, func(ctx context.Context, i int) error {
-			sleep(ctx, time.Duration(i)*time.Millisecond) // or their key generation would stall the bystander in this process
+			franz.Sleep(ctx, time.Duration(i)*time.Millisecond) // or their key generation would stall the bystander in this process
 			return retry(ctx, pollInterval, func() error { return r.logIn(ctx, user.NewConversation()) })
 		})
 	}
