@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/statetable"
@@ -86,7 +88,7 @@ func newOverview(f *film.Film) overview {
 	if run.LivenessWaived {
 		o.Summary = append(o.Summary, "Faults may have destroyed every copy of some data, so some checks of progress were skipped.")
 	}
-	cluster := plural(f.Nodes, "node") + ", " + plural(run.Voters, "voter")
+	cluster := english.Plural(f.Nodes, "node", "") + ", " + english.Plural(run.Voters, "voter", "")
 	if run.Replication > 0 {
 		cluster += fmt.Sprintf(", replication factor %d, min.insync.replicas %d", run.Replication, run.MinISR)
 	}
@@ -133,7 +135,7 @@ func describePhases(f *film.Film, faults int) []string {
 	}
 	injected := "without faults"
 	if faults > 0 {
-		injected = "under " + plural(faults, "injected fault")
+		injected = "under " + english.Plural(faults, "injected fault", "")
 	}
 	sentences := []string{fmt.Sprintf("Clients ran for %s of simulated time %s.", roundedSeconds(run.LoadEnd-run.LoadStart), injected)}
 	if run.LoadEnd < f.Verdict.At {
@@ -153,7 +155,7 @@ func describeOperations(f *film.Film) []string {
 	}
 	total, succeeded, failed := len(f.Operations), outcomes["ok"], outcomes["failed"]
 	sentences := []string{fmt.Sprintf("Of %s, %d succeeded, %d failed and %d had an unknown outcome.",
-		plural(total, "recorded operation"), succeeded, failed, total-succeeded-failed)}
+		english.Plural(total, "recorded operation", ""), succeeded, failed, total-succeeded-failed)}
 	if succeeded < total {
 		sentences = append(sentences, "A failed or unknown operation is not itself a violation.")
 	}
@@ -179,13 +181,6 @@ func tally(names []string) string {
 		parts = append(parts, fmt.Sprintf("%s (%d)", name, counts[name]))
 	}
 	return cmp.Or(strings.Join(parts, ", "), "none")
-}
-
-func plural(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // roundedSeconds formats a time in seconds with two decimals.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // dirRow is one data directory in cluster dirs. The byte counts of its disk are -1 if unknown.
@@ -165,7 +166,7 @@ func printDirs(w io.Writer, rows []dirRow) {
 		} else if row.Cordoned {
 			row.State += " (cordoned)"
 		}
-		cli.Row(w, row.Node, row.Dir, row.State, formatSize(row.UsableBytes), formatSize(row.TotalBytes), len(row.Replicas), formatSize(size), len(row.Incoming))
+		cli.Row(w, row.Node, row.Dir, row.State, plural.Bytes(row.UsableBytes), plural.Bytes(row.TotalBytes), len(row.Replicas), plural.Bytes(size), len(row.Incoming))
 	}
 }
 
@@ -173,21 +174,10 @@ func printDirReplicas(w io.Writer, rows []dirRow) {
 	cli.Row(w, "NODE", "DIRECTORY", "PARTITION", "SIZE", "MOVE")
 	for _, row := range rows {
 		for _, r := range row.Replicas {
-			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), formatSize(r.Bytes), "-")
+			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), plural.Bytes(r.Bytes), "-")
 		}
 		for _, r := range row.Incoming {
-			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), formatSize(r.Bytes), fmt.Sprintf("moving in, offset lag %d", r.OffsetLag))
+			cli.Row(w, row.Node, row.Dir, partitionName(r.Topic, r.Partition), plural.Bytes(r.Bytes), fmt.Sprintf("moving in, offset lag %d", r.OffsetLag))
 		}
 	}
-}
-
-// formatSize formats a number of bytes, which is negative if it is unknown.
-func formatSize(bytes int64) string {
-	switch {
-	case bytes < 0:
-		return "-"
-	case bytes < 1<<30:
-		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 )
 
 // dirMove is the move of a replica between two data directories of its node.
@@ -224,7 +225,7 @@ func (m *dirMove) explain(err error, target *dirRow) error {
 	case target.State == "offline":
 		return errors.New("the directory is offline")
 	case target.UsableBytes >= 0 && m.sizeBytes >= target.UsableBytes:
-		return fmt.Errorf("the replica has %s, and the directory %s free", formatSize(m.sizeBytes), formatSize(target.UsableBytes))
+		return fmt.Errorf("the replica has %s, and the directory %s free", plural.Bytes(m.sizeBytes), plural.Bytes(target.UsableBytes))
 	}
 	return fmt.Errorf("%w; see pawl cluster health", err)
 }
@@ -245,7 +246,7 @@ func (m *dirMove) await(ctx context.Context, a *cli.App) error {
 				return
 			}
 			moving = true
-			a.Progress(fmt.Sprintf("%s of %s copied", formatSize(p.Size), formatSize(max(m.sizeBytes, p.Size))))
+			a.Progress(fmt.Sprintf("%s of %s copied", plural.Bytes(p.Size), plural.Bytes(max(m.sizeBytes, p.Size))))
 		})
 		return !moving, err
 	})

@@ -9,9 +9,9 @@ import (
 )
 
 func TestStudentTMatchesPublishedValues(t *testing.T) {
-	for degrees, want := range map[int]float64{1: 12.706, 9: 2.262, 11: 2.201, 30: 2.042, 120: 1.980} {
+	for degrees, want := range map[float64]float64{1: 12.706, 9: 2.262, 11: 2.201, 30: 2.042, 120: 1.980} {
 		if got := studentT(degrees); math.Abs(got-want) > want/1000 {
-			t.Errorf("%d degrees of freedom: %f, want %f", degrees, got, want)
+			t.Errorf("%g degrees of freedom: %f, want %f", degrees, got, want)
 		}
 	}
 }

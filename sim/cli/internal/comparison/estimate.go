@@ -3,6 +3,8 @@ package comparison
 import (
 	"math"
 	"strconv"
+
+	"gonum.org/v1/gonum/mathext"
 )
 
 // Interval is a mean with its 95% confidence interval, from Student's t distribution.
@@ -73,20 +75,16 @@ func confidenceInterval(samples []float64) Interval {
 		squares += (x - mean) * (x - mean)
 	}
 	if len(samples) > 1 && squares > 1e-18 { // less is a rounding error
-		halfWidth = studentT(len(samples)-1) * math.Sqrt(squares/(n-1)/n)
+		halfWidth = studentT(n-1) * math.Sqrt(squares/(n-1)/n)
 	}
 	return Interval{Mean: mean, Low: mean - halfWidth, High: mean + halfWidth, halfWidth: halfWidth}
 }
 
-// studentT returns the 97.5th percentile of Student's t distribution. Beyond the table, the Cornish-Fisher expansion
-// is within 0.1%.
-func studentT(degreesOfFreedom int) float64 {
-	table := [...]float64{12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228}
-	if degreesOfFreedom <= len(table) {
-		return table[degreesOfFreedom-1]
-	}
-	v := float64(degreesOfFreedom)
-	return 1.95996 + 2.37227/v + 2.82250/(v*v)
+// studentT returns the 97.5th percentile of Student's t distribution. Gonum's distuv has it too, but would add its
+// linear algebra to the build of every extension.
+func studentT(degreesOfFreedom float64) float64 {
+	x := mathext.InvRegIncBeta(degreesOfFreedom/2, 0.5, 0.05)
+	return math.Sqrt(degreesOfFreedom * (1 - x) / x)
 }
 
 // format prints a value with one decimal below 100, and two below 1.

@@ -207,7 +207,7 @@ func TestFullDirectory(t *testing.T) {
 	})
 	c.awaitStates(n, "online", "full")
 	must(t, write("other", 0))
-	wantText(t, c.mustFail("cluster", "dirs", "move", "other", "0", "--to", second), "0.0 MiB free")
+	wantText(t, c.mustFail("cluster", "dirs", "move", "other", "0", "--to", second), " 0 B free")
 
 	c.move(n, 0, n.Dir)
 	c.awaitStates(n, "online", "online")
