@@ -1,7 +1,6 @@
 package jsonschema
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -28,13 +27,8 @@ func decodedBytes(text []byte) int {
 
 // decode parses a schema or a payload into the values that the library takes.
 func decode(text []byte) (any, error) {
-	if err := jsontext.Check(text, schema.MaxDepth); err != nil {
-		return nil, err
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	var value any
-	if err := decoder.Decode(&value); err != nil {
+	value, err := jsontext.Unmarshal(text, schema.MaxDepth)
+	if err != nil {
 		return nil, err
 	}
 	return value, checkNumbers(value)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -35,14 +36,14 @@ func CheckDepth(text []byte, maxDepth int) error {
 
 // Check fails unless text is one JSON value in UTF-8, nested at most maxDepth deep.
 func Check(text []byte, maxDepth int) error {
+	if isValid(text, maxDepth) && utf8.Valid(text) {
+		return nil
+	}
 	if err := CheckDepth(text, maxDepth); err != nil {
 		return err
 	}
 	if !utf8.Valid(text) {
 		return errors.New("JSON is not valid UTF-8")
-	}
-	if json.Valid(text) {
-		return nil
 	}
 	err := json.Unmarshal(text, new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -68,7 +69,11 @@ type parser struct {
 
 // peek returns the first byte of the next token.
 func (p *parser) peek() byte {
-	p.rest = strings.TrimLeft(p.rest, " \t\r\n,:")
+	i := 0
+	for p.rest[i] == ',' || p.rest[i] == ':' || isSpace(p.rest[i]) {
+		i++
+	}
+	p.rest = p.rest[i:]
 	return p.rest[0]
 }
 
@@ -84,17 +89,27 @@ func (p *parser) value() *Value {
 		return p.object()
 	case '[':
 		return p.array()
-	case '"':
-		return &Value{Kind: String, Text: p.string()}
-	case 'n':
-		return &Value{Kind: Null, Text: p.take(len("null"))}
-	case 't':
-		return &Value{Kind: Bool, Text: p.take(len("true"))}
-	case 'f':
-		return &Value{Kind: Bool, Text: p.take(len("false"))}
 	}
-	after := strings.TrimLeft(p.rest, "+-.0123456789eE")
-	return &Value{Kind: Number, Text: p.take(len(p.rest) - len(after))}
+	kind, text := p.scalar()
+	return &Value{Kind: kind, Text: text}
+}
+
+func (p *parser) scalar() (kind Kind, text string) {
+	switch p.rest[0] {
+	case '"':
+		return String, p.string()
+	case 'n':
+		return Null, p.take(len("null"))
+	case 't':
+		return Bool, p.take(len("true"))
+	case 'f':
+		return Bool, p.take(len("false"))
+	}
+	end := 1
+	for end < len(p.rest) && !isSpace(p.rest[end]) && p.rest[end] != ',' && p.rest[end] != '}' && p.rest[end] != ']' {
+		end++
+	}
+	return Number, p.take(end)
 }
 
 func (p *parser) array() *Value {
@@ -107,37 +122,106 @@ func (p *parser) array() *Value {
 	return v
 }
 
+// searchedMembers is the size up to which searching an object is faster than indexing it.
+const searchedMembers = 16
+
 func (p *parser) object() *Value {
-	v := &Value{Kind: Object}
-	positions := map[string]int{}
+	members := make([]Member, 0, searchedMembers) // on the stack
+	var positions map[string]int                  // once there are more
 	p.take(1)
 	for p.peek() != '}' {
 		name := p.string()
 		value := p.value()
-		if i, repeated := positions[name]; repeated {
-			v.Members[i].Value = value
+		i, repeated := positions[name]
+		if positions == nil {
+			i = slices.IndexFunc(members, func(m Member) bool { return m.Name == name })
+			repeated = i >= 0
+		}
+		if repeated {
+			members[i].Value = value
 			continue
 		}
-		positions[name] = len(v.Members)
-		v.Members = append(v.Members, Member{name, value})
+		members = append(members, Member{name, value})
+		if positions != nil {
+			positions[name] = len(members) - 1
+		} else if len(members) > searchedMembers {
+			positions = map[string]int{}
+			for i, m := range members {
+				positions[m.Name] = i
+			}
+		}
 	}
 	p.take(1)
-	return v
+	return &Value{Kind: Object, Members: append([]Member(nil), members...)}
 }
 
 func (p *parser) string() string {
 	end, escaped := 1, false
-	for ; p.rest[end] != '"'; end++ {
-		if p.rest[end] == '\\' {
+	for rest := p.rest; rest[end] != '"'; end++ {
+		if rest[end] == '\\' {
 			escaped = true
 			end++
 		}
 	}
-	quoted := p.take(end + 1)
-	if !escaped {
-		return quoted[1:end]
+	content := p.take(end + 1)[1:end]
+	if escaped {
+		return unescape(content)
 	}
-	var s string
-	_ = json.Unmarshal([]byte(quoted), &s) // Check has validated it.
-	return s
+	return content
+}
+
+func unescape(content string) string {
+	text := slices.Grow(make([]byte, 0, 512), len(content)) // on the stack, if short
+	for i := 0; i < len(content); i++ {
+		switch c := content[i]; {
+		case c != '\\':
+			text = append(text, c)
+		case content[i+1] == 'u':
+			r, end, _ := unicodeEscape(content, i)
+			text, i = utf8.AppendRune(text, r), end-1
+		case content[i+1] == '"':
+			text, i = append(text, '"'), i+1
+		default:
+			text, i = append(text, escapedBytes[strings.IndexByte(escapeLetters, content[i+1])]), i+1
+		}
+	}
+	return string(text)
+}
+
+// Unmarshal is like Parse, but returns the values that a json.Decoder with UseNumber does.
+func Unmarshal(text []byte, maxDepth int) (any, error) {
+	if err := Check(text, maxDepth); err != nil {
+		return nil, err
+	}
+	p := parser{rest: string(text)}
+	return p.any(), nil
+}
+
+func (p *parser) any() any {
+	switch p.peek() {
+	case '{':
+		object := map[string]any{}
+		for p.take(1); p.peek() != '}'; {
+			name := p.string()
+			object[name] = p.any()
+		}
+		p.take(1)
+		return object
+	case '[':
+		items := []any{}
+		for p.take(1); p.peek() != ']'; {
+			items = append(items, p.any())
+		}
+		p.take(1)
+		return items
+	}
+	switch kind, text := p.scalar(); kind {
+	case String:
+		return text
+	case Number:
+		return json.Number(text)
+	case Bool:
+		return text == "true"
+	}
+	return nil
 }
