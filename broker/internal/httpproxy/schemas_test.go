@@ -48,6 +48,15 @@ func TestSchemaFormats(t *testing.T) {
 	c.in("avro").expect("POST /topics/avro", `{"key_schema":"\"int\"","records":[{"key":1}]}`, `200 {"key_schema_id":4,"value_schema_id":null,`)
 }
 
+func TestDecimalsKeepAvrosEncoding(t *testing.T) {
+	in := newCluster(t, 1, nil).in("avro")
+	const decimal = `{"type":"bytes","logicalType":"decimal","precision":18,"scale":2}`
+	in.produce("/topics/a", withSchema(decimal, records(`"09"`, `"12.50"`, `12.5`, `"1"`, `12.505`)), "0@0 42203 0@1 0@2 42203")
+	in.expectValues("/topics/a/partitions/0/records?offset=0", `"09" "\u0004â" "1"`)
+	in.produce("/topics/b", withSchema(`"long"`, records("7.0", "7.5")), "0@0 42203")
+	in.expectValues("/topics/b/partitions/0/records?offset=0", "7")
+}
+
 func TestBodyAndSchemaMayHaveAByteOrderMark(t *testing.T) {
 	in := newCluster(t, 1, nil).in("avro")
 	in.produce("/topics/a", "\ufeff"+withSchema("\ufeff\"int\"\r\n", records("1")), "0@0")

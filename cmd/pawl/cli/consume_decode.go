@@ -55,7 +55,7 @@ func (a *App) newRecordDecoder(f decodeFlags) (d recordDecoder, err error) {
 	if d.registry, err = a.Registry(f.registry); err != nil {
 		return d, err
 	}
-	d.codec = serde.New(registryclient.Resolver{Client: d.registry}, serde.DefaultCacheBytes)
+	d.codec = recordcodec.NewCodec(d.registry)
 	return d, nil
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // This file has what --encode and --encode-key add to `pawl produce`.
@@ -43,7 +42,7 @@ func (a *App) newRecordEncoder(ctx context.Context, topic string, f encodeFlags)
 		return nil, err
 	}
 	defer registry.Close()
-	encoder, err := f.NewEncoder(ctx, serde.New(registryclient.Resolver{Client: registry}, serde.DefaultCacheBytes), topic)
+	encoder, err := f.NewEncoder(ctx, recordcodec.NewCodec(registry), topic)
 	if errors.Is(err, recordcodec.ErrNotProtobuf) {
 		return nil, Usage("%v", err)
 	}

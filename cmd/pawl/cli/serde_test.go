@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// stubRegistry has a schema of each format, and one for keys. While down is set, it fails to return the second.
+// stubRegistry has a schema of each format, one for keys, and one with a decimal. While down is set, it fails to return the second.
 func stubRegistry(t *testing.T) (url string, down *atomic.Bool) {
 	down = new(atomic.Bool)
 	mux := http.NewServeMux()
@@ -21,6 +21,8 @@ func stubRegistry(t *testing.T) (url string, down *atomic.Bool) {
 		{"proto", "PROTOBUF", `syntax = "proto3"; message First {} message Order { int32 id = 1; }`},
 		{"json", "JSON", `{"type":"object","properties":{"id":{"type":"integer"}}}`},
 		{"orders-key", "AVRO", `"string"`},
+		{"bills-value", "AVRO", `{"type":"record","name":"Bill","fields":[{"name":"guests","type":"long"},
+			{"name":"amount","type":{"type":"bytes","logicalType":"decimal","precision":6,"scale":2}}]}`},
 	} {
 		id := i + 1
 		handler := func(w http.ResponseWriter, _ *http.Request) {
@@ -83,6 +85,31 @@ func TestEncodeAndDecode(t *testing.T) {
 		got := run("", "consume "+topic+" --until-end --decode --decode-key --format %k=%v;")
 		if want := `"a"={"id":1};={"id":2};={"id":3};"b"=;={"id":4};`; got != want {
 			t.Errorf("topic %s: got %s, want %s", topic, got, want)
+		}
+	}
+}
+
+func TestNumbersAreStoredAsWritten(t *testing.T) {
+	p := cluster(t)
+	url, _ := stubRegistry(t)
+	p.line("topic create bills --partitions 1")
+	p.line("topic create copy --partitions 1")
+	const input = `{"guests":7.0,"amount":12.5}
+{"guests":7,"amount":"12.50"}
+{"guests":7,"amount":"1"}
+{"guests":7.5,"amount":1}
+{"guests":7,"amount":123.45}
+`
+	p.fails(input, "produce bills --encode --registry "+url, "produced 2 records, 18 bytes, to topic bills\n",
+		"skipped line 2", "without quotes", "skipped line 3", "skipped line 4")
+	p.expect("consume bills --until-end --decode --registry "+url, `^{"guests":7,"amount":12\.50} {"guests":7,"amount":123\.45}$`)
+
+	export := p.ok("", "consume", "bills", "--until-end", "--json", "--decode", "--registry", url)
+	p.ok(export, "produce", "copy", "--json", "--encode", "--value-subject", "bills-value", "--registry", url)
+	for _, topic := range []string{"bills", "copy"} {
+		const want = "\x00\x00\x00\x00\x05\x0e\x04\x04\xe2" + "\x00\x00\x00\x00\x05\x0e\x0409"
+		if got := p.ok("", "consume", topic, "--until-end", "--format", "%v"); got != want {
+			t.Errorf("topic %s has %q, want %q", topic, got, want)
 		}
 	}
 }

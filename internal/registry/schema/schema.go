@@ -71,6 +71,19 @@ type Import struct {
 	Text string
 }
 
+// Notation selects how JSON writes the values of Avro's logical types. It governs what Decode prints, whereas Encode
+// accepts every form that is not ambiguous. The other formats have a single notation.
+type Notation uint8
+
+const (
+	// Standard is Avro's JSON encoding, in which a value has the form of its underlying type: a decimal is a string of bytes.
+	Standard Notation = iota
+	// Numeric writes decimals as numbers. Encode rejects bytes for a decimal that could also be text.
+	Numeric
+	// Readable is Numeric, and also writes dates, times, UUIDs and durations as people do.
+	Readable
+)
+
 // Schema is a parsed schema. It is immutable and safe for concurrent use.
 type Schema interface {
 	// Text returns the form in which the registry stores the schema. Sources that differ only in
@@ -86,6 +99,8 @@ type Schema interface {
 
 	// Within returns a copy, for one goroutine, whose Encode, Decode and Validate charge a for their memory.
 	Within(a *memory.Allowance) Schema
+	// In returns the schema with another notation for Encode and Decode. A parsed schema has the Standard one.
+	In(notation Notation) Schema
 
 	// The payloads below are what follows the schema id in a record. For Protobuf they start with
 	// the indexes of the message type.

@@ -23,7 +23,7 @@ func (r *run) connectRegistry(ctx context.Context) error {
 		return err
 	}
 	context.AfterFunc(ctx, client.Close)
-	codec := serde.New(registryclient.Resolver{Client: client}, serde.DefaultCacheBytes)
+	codec := recordcodec.NewCodec(client)
 	r.decoder = &decoder{ctx: ctx, codec: codec, schemas: map[serde.Ref]*serde.Registered{}}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
@@ -21,6 +22,11 @@ const MaxDecodedBytes = 64 << 20
 
 // ErrNotProtobuf is wrapped by the error for a message type that was given with a schema of another format.
 var ErrNotProtobuf = errors.New("needs a Protobuf schema")
+
+// NewCodec returns the codec of a command. It writes decimals as numbers, so that whatever it prints can be encoded again.
+func NewCodec(registry *registryclient.Client) *serde.Codec {
+	return serde.New(registryclient.Resolver{Client: registry}, serde.DefaultCacheBytes).In(schema.Numeric)
+}
 
 // Flags select the parts to encode, and their schemas.
 type Flags struct{ Key, Value PartFlags }

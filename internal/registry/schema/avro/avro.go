@@ -17,7 +17,8 @@ type avroSchema struct {
 	root *node
 	text string // the stored text: root as printed by format, which the registry keeps in place of the source
 
-	memory *memory.Allowance
+	memory   *memory.Allowance
+	notation schema.Notation
 }
 
 // Parse parses an Avro schema. The caller enforces the limits on the size of src.
@@ -71,6 +72,12 @@ func (s *avroSchema) Within(a *memory.Allowance) schema.Schema {
 	limited := *s
 	limited.memory = a
 	return &limited
+}
+
+func (s *avroSchema) In(notation schema.Notation) schema.Schema {
+	changed := *s
+	changed.notation = notation
+	return &changed
 }
 
 func (s *avroSchema) Text() string {

@@ -68,6 +68,9 @@ func TestAcceptedJSON(t *testing.T) {
 	const stringOrMap = `['string',{'type':'map','values':'int'}]`
 	for _, c := range []struct{ schema, input, output string }{
 		{`'null'`, `null`, `null`},
+		{`{'type':'array','items':'long'}`, `[7.0,-0.0,1e3,9007199254740993.0]`, `[7,0,1000,9007199254740993]`},
+		{`['null','int']`, `7.0`, `{'int':7}`},
+		{`['long','double']`, `7.0`, `{'double':7}`},
 		{`'long'`, `9223372036854775807`, `9223372036854775807`},
 		{`{'type':'array','items':'float'}`, `['NaN','-Infinity',1,-0.0]`, `['NaN','-Infinity',1,-0]`},
 		{`['null','string']`, `'a'`, `{'string':'a'}`},
@@ -100,6 +103,10 @@ func TestRejectedJSON(t *testing.T) {
 	for _, c := range []struct{ schema, input, want string }{
 		{`'int'`, `{`, "malformed JSON"},
 		{`'int'`, `1.5`, "1.5 is not a valid int"},
+		{`'long'`, `7.0000000000000000001`, "not a valid long"},
+		{`'int'`, `2147483648.0`, "not a valid int"},
+		{`'long'`, `1e999999999`, "not a valid long"},
+		{`'string'`, `'\ud800'`, "half of a surrogate pair"},
 		{`'float'`, `1e39`, "out of range"},
 		{`'bytes'`, `'€'`, "not U+20AC"},
 		{`['null','int']`, `'1'`, "matches no branch"},

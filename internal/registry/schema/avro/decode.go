@@ -28,7 +28,7 @@ func (s *avroSchema) Validate(payload []byte) error {
 }
 
 func (s *avroSchema) Decode(payload []byte, maxBytes int) ([]byte, error) {
-	d := decoder{rest: payload, printing: true, maxBytes: maxBytes, memory: s.memory}
+	d := decoder{rest: payload, printing: true, maxBytes: maxBytes, memory: s.memory, notation: s.notation}
 	err := d.decode(s.root)
 	if d.tooLong {
 		return nil, fmt.Errorf("the value is longer than %d bytes as JSON", maxBytes)
@@ -39,7 +39,7 @@ func (s *avroSchema) Decode(payload []byte, maxBytes int) ([]byte, error) {
 	return d.out, nil
 }
 
-// decoder reads Avro's binary encoding, and prints Avro's JSON encoding if printing is set. It follows the schema, in
+// decoder reads Avro's binary encoding, and prints JSON if printing is set. It follows the schema, in
 // which each node is a type. Its methods return nil, or a mismatch that says why and where the payload does not fit
 // that type.
 type decoder struct {
@@ -47,6 +47,7 @@ type decoder struct {
 	valuesLeft int // how many more values the payload may hold
 
 	printing bool
+	notation schema.Notation
 	out      []byte
 	maxBytes int
 	memory   *memory.Allowance
@@ -78,7 +79,7 @@ func (d *decoder) value(n *node, depth int) *mismatch {
 	case kindBoolean:
 		m = d.boolean()
 	case kindInt, kindLong:
-		m = d.integer(n.kind)
+		m = d.integer(n)
 	case kindFloat, kindDouble:
 		m = d.float(n.kind)
 	case kindString:
@@ -172,13 +173,19 @@ func (d *decoder) boolean() *mismatch {
 	return nil
 }
 
-func (d *decoder) integer(k kind) *mismatch {
+func (d *decoder) integer(n *node) *mismatch {
 	i, m := d.long()
 	if m != nil {
 		return m
 	}
-	if k == kindInt && i != int64(int32(i)) {
+	if n.kind == kindInt && i != int64(int32(i)) {
 		return mismatchf("%d is out of range for an int", i)
+	}
+	if temporal, ok := n.logical.(*temporalType); ok && d.notation == schema.Readable {
+		if natural := temporal.format(i); natural != "" {
+			d.write(natural)
+			return nil
+		}
 	}
 	if d.printing {
 		d.out = strconv.AppendInt(d.out, i, 10)
@@ -199,14 +206,10 @@ func (d *decoder) float(k kind) *mismatch {
 	return nil
 }
 
-// content reads the content of a string, a bytes or a fixed, if the output has room for it.
-func (d *decoder) content(length int64) ([]byte, *mismatch) {
-	b, m := d.take(length)
-	if m != nil {
-		return nil, m
-	}
+// reserveString fails if the output has no room for the content of a string, a bytes or a fixed.
+func (d *decoder) reserveString(b []byte) *mismatch {
 	if !d.printing {
-		return b, nil
+		return nil
 	}
 	size := len(b)
 	for _, c := range b {
@@ -214,7 +217,7 @@ func (d *decoder) content(length int64) ([]byte, *mismatch) {
 			size += len(`\u0000`) - 1
 		}
 	}
-	return b, d.reserve(size)
+	return d.reserve(size)
 }
 
 func (d *decoder) string() ([]byte, *mismatch) {
@@ -222,8 +225,11 @@ func (d *decoder) string() ([]byte, *mismatch) {
 	if m != nil {
 		return nil, m
 	}
-	b, m := d.content(length)
+	b, m := d.take(length)
 	if m != nil {
+		return nil, m
+	}
+	if m := d.reserveString(b); m != nil {
 		return nil, m
 	}
 	if !utf8.Valid(b) {
@@ -250,8 +256,17 @@ func (d *decoder) bytes(n *node, depth int) *mismatch {
 	if m != nil {
 		return m
 	}
-	b, m := d.content(length)
+	b, m := d.take(length)
 	if m != nil || !d.printing {
+		return m
+	}
+	if logical, ok := n.logical.(bytesType); ok {
+		if natural := logical.format(b, d.notation); natural != "" {
+			d.write(natural)
+			return nil
+		}
+	}
+	if m := d.reserveString(b); m != nil {
 		return m
 	}
 	text := make([]byte, 0, len(b))

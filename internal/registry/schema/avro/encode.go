@@ -37,14 +37,19 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 	if message != "" {
 		return nil, fmt.Errorf("%w: message type %.100q was given, but only Protobuf schemas have message types", schema.ErrMismatch, message)
 	}
-	if err := s.memory.Charge(jsontext.Count(json).TreeBytes()); err != nil {
-		return nil, err
+	if s.memory != nil { // counting takes a pass over the text
+		if err := s.memory.Charge(jsontext.Count(json).TreeBytes()); err != nil {
+			return nil, err
+		}
 	}
 	v, err := jsontext.Parse(json, schema.MaxDepth)
+	if err == nil {
+		err = jsontext.CheckSurrogates(json)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", schema.ErrMismatch, err)
 	}
-	e := encoder{out: []byte{}, memory: s.memory, stepsLeft: baseEncodeSteps + encodeStepsPerByte*len(json)}
+	e := encoder{out: make([]byte, 0, min(len(json), 1<<10)), memory: s.memory, notation: s.notation, stepsLeft: baseEncodeSteps + encodeStepsPerByte*len(json)}
 	m := e.value(s.root, v)
 	if e.stepsLeft < 0 {
 		m = mismatchf("the value's defaults or unwrapped unions take too much work; write more of it explicitly")
@@ -67,6 +72,7 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 type encoder struct {
 	out       []byte
 	memory    *memory.Allowance
+	notation  schema.Notation
 	stepsLeft int
 	// defaultDepth is the number of defaults that enclose the current value. In a default, a
 	// union's value is never wrapped and takes the first branch that matches.
@@ -83,18 +89,27 @@ func (e *encoder) string(text string) {
 	e.out = append(e.out, text...)
 }
 
-// value writes v as type n. Like the methods below, it returns nil on success, and otherwise why v does not match.
-func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
-	e.stepsLeft -= 1 + len(v.Text)
-	if e.memory.Peak(outputCopies*(len(e.out)+len(v.Text))) != nil {
+// spend charges for writing that many bytes, and reports whether the limits on work and memory allow it.
+func (e *encoder) spend(bytes int) bool {
+	e.stepsLeft -= 1 + bytes
+	if e.memory.Peak(outputCopies*(len(e.out)+bytes)) != nil {
 		e.stepsLeft = -1
 	}
-	if e.stepsLeft < 0 {
+	return e.stepsLeft >= 0
+}
+
+// value writes v as type n. Like the methods below, it returns nil on success, and otherwise why v does not match.
+func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
+	if !e.spend(len(v.Text)) {
 		return &mismatch{} // Encode supplies the reason
 	}
 	switch {
 	case n.kind == kindUnion:
 		return e.union(n, v)
+	case n.logical != nil && (v.Kind == jsonKinds[n.kind] || e.isNatural(n, v)):
+		return n.logical.encode(e, n, v)
+	case n.logical != nil && e.defaultDepth == 0:
+		return mismatchf("expected a JSON %s for the logical type, got a JSON %s", n.logical.naturalKind(), v.Kind)
 	case n.kind.floating() && isNonFinite(v): // NaN and the infinities are JSON strings
 	case v.Kind != jsonKinds[n.kind]:
 		return mismatchf("expected %s, got a JSON %s", n, v.Kind)
@@ -107,7 +122,7 @@ func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 			e.out = append(e.out, 0)
 		}
 	case kindInt, kindLong:
-		i, ok := parseInteger(n.kind, v.Text)
+		i, ok := parseWholeNumber(n.kind, v.Text)
 		if !ok {
 			return mismatchf("%.40s is not a valid %s", v.Text, n)
 		}
@@ -132,6 +147,11 @@ func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 	return nil
 }
 
+// isNatural reports whether v has the kind of the natural form of n. A default always has the underlying form.
+func (e *encoder) isNatural(n *node, v *jsontext.Value) bool {
+	return n.logical != nil && v.Kind == n.logical.naturalKind() && e.defaultDepth == 0
+}
+
 func (e *encoder) float(k kind, text string) *mismatch {
 	f, err := strconv.ParseFloat(text, bitSize(k))
 	if err != nil {
@@ -146,13 +166,27 @@ func (e *encoder) float(k kind, text string) *mismatch {
 }
 
 func (e *encoder) bytes(n *node, text string) *mismatch {
+	b, m := latin1(n, text)
+	if m != nil {
+		return m
+	}
+	return e.content(n, b)
+}
+
+// latin1 returns the bytes that a JSON string stands for.
+func latin1(n *node, text string) ([]byte, *mismatch) {
 	b := make([]byte, 0, len(text))
 	for _, r := range text {
 		if r > math.MaxUint8 {
-			return mismatchf("%s is written with one character from U+0000 to U+00FF for each byte, not %U", n, r)
+			return nil, mismatchf("%s is written with one character from U+0000 to U+00FF for each byte, not %U", n, r)
 		}
 		b = append(b, byte(r))
 	}
+	return b, nil
+}
+
+// content writes a bytes or a fixed.
+func (e *encoder) content(n *node, b []byte) *mismatch {
 	if n.kind == kindBytes {
 		e.long(len(b))
 	} else if len(b) != n.sizeBytes {
@@ -245,14 +279,43 @@ func (e *encoder) union(n *node, v *jsontext.Value) *mismatch {
 	return m
 }
 
+// suitability ranks the branches of a union by the spelling of an unwrapped value. Only those of the highest rank are
+// tried, so that 7.0 is a double rather than a long, and "2026-03-01" a string rather than a date.
+type suitability int
+
+const (
+	unsuited    suitability = iota
+	convertible             // a natural form, or a number with a point for an integer
+	native                  // as Avro's JSON encoding writes the branch
+)
+
+func (e *encoder) suitability(branch *node, v *jsontext.Value) suitability {
+	isInteger := branch.kind == kindInt || branch.kind == kindLong
+	isFixedUUID := branch.kind == kindFixed && branch.logical == uuidType{}
+	switch {
+	case v.Kind == jsontext.Number && isInteger && !isIntegerLiteral(v.Text),
+		v.Kind == jsontext.String && isFixedUUID && len(v.Text) == uuidTextBytes:
+		return convertible
+	case v.Kind == jsonKinds[branch.kind]:
+		return native
+	case e.isNatural(branch, v):
+		return convertible
+	}
+	return unsuited
+}
+
 // unwrapped writes v as the only branch of the union n that matches it, or in a default as the first such branch.
 func (e *encoder) unwrapped(n *node, v *jsontext.Value) *mismatch {
 	e.stepsLeft -= len(n.branches)
 	start := len(e.out)
 	var matched *node
 	var failures []*mismatch
+	best := unsuited
+	for _, branch := range n.branches {
+		best = max(best, e.suitability(branch, v))
+	}
 	for i, branch := range n.branches {
-		if jsonKinds[branch.kind] != v.Kind {
+		if best == unsuited || e.suitability(branch, v) != best {
 			continue
 		}
 		if m := e.branch(n, i, v); m != nil {

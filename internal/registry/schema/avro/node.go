@@ -63,6 +63,8 @@ type node struct {
 	name name
 	// properties are the attributes that Avro does not reserve, including those of logical types.
 	properties []jsontext.Member
+	// logical is nil unless the properties declare a valid logical type.
+	logical logicalType
 	// element is the type of an array's items or a map's values.
 	element  *node
 	branches []*node

@@ -37,6 +37,23 @@ func parseInteger(k kind, literal string) (int64, bool) {
 	return i, err == nil
 }
 
+// parseWholeNumber is like parseInteger, but also accepts a point or an exponent, as in 7.0.
+func parseWholeNumber(k kind, literal string) (int64, bool) {
+	if isIntegerLiteral(literal) {
+		return parseInteger(k, literal)
+	}
+	d, isNumber := jsontext.ParseDecimal(literal)
+	digits, isWhole := d.Integer(len("9223372036854775807"))
+	if !isNumber || !isWhole {
+		return 0, false
+	}
+	return parseInteger(k, digits)
+}
+
+func isIntegerLiteral(literal string) bool {
+	return !strings.ContainsFunc(literal, func(r rune) bool { return r == '.' || r == 'e' || r == 'E' })
+}
+
 // appendFloat appends the shortest JSON that parses to the same float or double.
 func appendFloat(dst []byte, k kind, f float64) []byte {
 	switch abs := math.Abs(f); {
@@ -57,7 +74,7 @@ func formatNumber(literal string) string {
 	if literal == "-0" {
 		return "0"
 	}
-	if !strings.ContainsAny(literal, ".eE") {
+	if isIntegerLiteral(literal) {
 		return literal
 	}
 	f, err := strconv.ParseFloat(literal, 64)

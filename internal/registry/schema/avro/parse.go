@@ -126,8 +126,11 @@ func (p *parser) parseType(v *jsontext.Value, space string, target **node) error
 	case k == kindMap:
 		return p.parseAttribute(v, "values", space, &n.element)
 	case k.named():
-		return p.parseNamed(v, space, n, target)
+		if err := p.parseNamed(v, space, n, target); err != nil {
+			return err
+		}
 	}
+	n.logical = logicalTypeOf(n, v)
 	return nil
 }
 

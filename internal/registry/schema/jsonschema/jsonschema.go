@@ -91,6 +91,9 @@ func (s *Schema) Within(a *memory.Allowance) schema.Schema {
 	return &limited
 }
 
+// In returns s, since the format has one notation.
+func (s *Schema) In(schema.Notation) schema.Schema { return s }
+
 // Text returns the schema without white space, with its keys in their original order.
 func (s *Schema) Text() string { return s.text }
 
@@ -143,7 +146,10 @@ func (s *Schema) Encode(value []byte, message string) ([]byte, error) {
 	if err := s.Validate(value); err != nil {
 		return nil, err
 	}
-	return s.compact(value)
+	if err := s.memory.Charge(2 * len(value)); err != nil {
+		return nil, err
+	}
+	return jsontext.AppendCompact(nil, value), nil
 }
 
 // Decode removes the white space of payload. It does not validate, because a reader needs no schema to read JSON, and

@@ -130,6 +130,9 @@ func (s *Schema) Within(a *memory.Allowance) schema.Schema {
 	return &limited
 }
 
+// In returns s, since the format has one notation.
+func (s *Schema) In(schema.Notation) schema.Schema { return s }
+
 // Text returns the schema as a .proto file without comments.
 func (s *Schema) Text() string { return s.text }
 

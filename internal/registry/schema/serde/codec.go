@@ -36,6 +36,7 @@ type Codec struct {
 	cache    *cache
 	loading  chan struct{} // a semaphore
 	admitted bool
+	notation schema.Notation
 }
 
 // New returns a Codec that keeps about cacheBytes of parsed schemas, and at least the last one.
@@ -51,12 +52,32 @@ func NewAdmitted(resolver schema.Resolver) *Codec {
 	return c
 }
 
+// In returns a Codec that shares the cache of c, and whose JSON has another notation than the standard one.
+func (c *Codec) In(notation schema.Notation) *Codec {
+	changed := *c
+	changed.notation = notation
+	return &changed
+}
+
 // Registered is a valid schema with its id. It is immutable.
 type Registered struct {
 	ID     schema.ID
 	Format schema.Format
 	Stored *formats.Stored // if its Codec is from NewAdmitted
 	parsed schema.Schema   // otherwise
+
+	notation schema.Notation
+}
+
+// get returns the cached schema, or else that of load, in the notation of c.
+func (c *Codec) get(ctx context.Context, ref Ref, load func() result) (*Registered, error) {
+	r, err := c.cache.get(ctx, ref, load)
+	if err != nil || r.notation == c.notation {
+		return r, err
+	}
+	changed := *r
+	changed.notation = c.notation
+	return &changed, nil
 }
 
 // use calls operation, perhaps several times, and names the schema in the error.
@@ -86,7 +107,7 @@ func (r *Registered) Encode(json []byte, message string) ([]byte, error) {
 // EncodeContext is Encode with a context that ends a wait for memory.
 func (r *Registered) EncodeContext(ctx context.Context, json []byte, message string) (data []byte, err error) {
 	err = r.use(ctx, func(s schema.Schema) error {
-		payload, err := s.Encode(json, message)
+		payload, err := s.In(r.notation).Encode(json, message)
 		if err == nil {
 			data = join(r.ID, payload)
 		}
@@ -117,7 +138,7 @@ func (c *Codec) Decode(ctx context.Context, data, header []byte, maxBytes int) (
 func (r *Registered) Decode(ctx context.Context, payload []byte, maxBytes int) (Decoded, error) {
 	decoded := Decoded{ID: r.ID, Format: r.Format}
 	err := r.use(ctx, func(s schema.Schema) (err error) {
-		decoded.JSON, err = s.Decode(payload, maxBytes)
+		decoded.JSON, err = s.In(r.notation).Decode(payload, maxBytes)
 		return err
 	})
 	return decoded, err
@@ -150,7 +171,7 @@ func (c *Codec) ByID(ctx context.Context, id schema.ID) (*Registered, error) {
 
 // Lookup returns the schema that a record names.
 func (c *Codec) Lookup(ctx context.Context, ref Ref) (*Registered, error) {
-	return c.cache.get(ctx, ref, func() result {
+	return c.get(ctx, ref, func() result {
 		select {
 		case c.loading <- struct{}{}:
 			defer func() { <-c.loading }()
@@ -185,7 +206,7 @@ func (c *Codec) ByVersion(ctx context.Context, subject string, version int32) (*
 	}
 	ref := Ref{ID: id}
 	c.cache.forgetMissing(ref) // the id exists now, even if an earlier lookup has cached "not found"
-	return c.cache.get(ctx, ref, func() result { return c.parse(ctx, id, src) })
+	return c.get(ctx, ref, func() result { return c.parse(ctx, id, src) })
 }
 
 func resolverError(what string, err error) error {
