@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,7 +56,8 @@ only if --count or --until-end is set, or if a broker rejects the login.
 With --last N, the command prints the last N records of each partition and exits, unless --follow is given.
 
 With read_committed, the default, aborted records are skipped, and a partition ends where its
-oldest open transaction begins. read_uncommitted prints aborted and uncommitted records too.
+oldest open transaction begins; a note names the offsets that this leaves out.
+read_uncommitted prints aborted and uncommitted records too.
 
 With --share, the group is a share group: its members take turns at the records of each partition,
 and acknowledge each record once it is printed. A new share group starts at the end of the topic.
@@ -220,20 +222,23 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	logins := &loginHook{app: a, stop: stop, rejectedSince: map[int32]time.Time{}}
-	client, err := a.connect(ctx, append(opts, kgo.WithHooks(logins))...)
+	connect := func(overrides ...kgo.Opt) (*kgo.Client, error) {
+		return a.connect(ctx, slices.Concat(opts, overrides, []kgo.Opt{kgo.WithHooks(logins)})...)
+	}
+	client, err := connect()
 	if err != nil {
 		return err
 	}
-	defer client.CloseAllowingRebalance()
 	out := a.Out
 	if !a.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
 	p := &printer{
-		app: a, client: client, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
+		app: a, client: client, connect: connect, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
 		endOffsets: ends, nextOffsets: map[int32]int64{}, begun: map[int32]bool{},
 		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, logins: logins,
 	}
+	defer func() { p.client.CloseAllowingRebalance() }()
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
@@ -303,7 +308,7 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 		if !f.untilEnd || from.atEnd { // from the end, no partition has anything to read
 			return nil
 		}
-		ends, err = set.listOffsets(ctx, kclient.Latest, f.isolationLevel())
+		ends, err = a.listEnds(ctx, set, f, resolved)
 		maps.DeleteFunc(ends, func(p int32, end int64) bool { return resolved[p] >= end })
 		return err
 	})
@@ -314,6 +319,7 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 type printer struct {
 	app         *App
 	client      *kgo.Client
+	connect     func(overrides ...kgo.Opt) (*kgo.Client, error) // returns another client like the first
 	topic       string
 	flags       consumeFlags
 	format      recordFormat
@@ -364,6 +370,9 @@ func (p *printer) run(ctx context.Context) error {
 		case ctx.Err() != nil: // interrupted
 			return p.errIfIncomplete("interrupted")
 		case fetches.NumRecords() > 0:
+			if err := p.narrowShareFetches(); err != nil {
+				return err
+			}
 			idleSince = time.Now()
 		case timedOut:
 			if err := p.logins.err(); err != nil {

@@ -26,6 +26,27 @@ const (
 	endCheckBytes = 64 << 10
 )
 
+// listEnds returns the offsets at which the partitions end for the isolation level. If the command is to stop there, it
+// notes the offsets from starts on that an open transaction withholds.
+func (a *App) listEnds(ctx context.Context, set partitionSet, f consumeFlags, starts map[int32]int64) (map[int32]int64, error) {
+	// The high watermarks come first, so that a record which arrives between the lookups does not seem withheld.
+	highWatermarks, err := set.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
+	if err != nil || f.isolationLevel() == kclient.ReadUncommitted {
+		return highWatermarks, err
+	}
+	ends, err := set.listOffsets(ctx, kclient.Latest, kclient.ReadCommitted)
+	if err != nil || !f.untilEnd {
+		return ends, err
+	}
+	for _, p := range set.partitions {
+		if first := max(ends[p], starts[p]); first < highWatermarks[p] {
+			fmt.Fprintf(a.Err, "note: topic %s: offsets %d-%d of partition %d are left out, because a transaction is open at offset %d: "+
+				"repeat the command once it has ended; see pawl txn list\n", set.topic.Name, first, highWatermarks[p]-1, p, ends[p])
+		}
+	}
+	return ends, nil
+}
+
 // poll waits for records until pollCtx, which derives from ctx, is done. With
 // --until-end it also returns once no records are left.
 func (p *printer) poll(ctx, pollCtx context.Context) kgo.Fetches {

@@ -47,7 +47,7 @@ func (a *App) resolveLast(
 		return nil, nil, a.explain(err, topic)
 	}
 	logStarts, startErr := set.listOffsets(listCtx, kclient.Earliest, kclient.ReadUncommitted)
-	ends, endErr := set.listOffsets(listCtx, kclient.Latest, f.isolationLevel())
+	ends, endErr := a.listEnds(listCtx, set, f, logStarts)
 	if err := cmp.Or(startErr, endErr); err != nil {
 		return nil, nil, a.explain(err, topic)
 	}

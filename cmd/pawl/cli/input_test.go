@@ -18,6 +18,8 @@ func TestProduceSavedFiles(t *testing.T) {
 		{file: "a:1\r\nb:2\r\n", flags: keyed, records: clean},
 		{file: "a:1\rb:2", flags: keyed, records: clean},
 		{file: "\ufeffa:1\nb:2\n", flags: keyed, records: clean},
+		{file: "\ufeffa:1\n\ufeffb:2\n", flags: keyed, records: clean},
+		{file: "\xff\xfea\x00\n\x00\xff\xfeb\x00", records: "=a;=b;"},
 		{file: "\xff\xfea\x00:\x00\xe9\x00\r\x00\n\x00", flags: keyed, records: "a=é;"},
 		{file: "\na:1\n \nb:2\n\n", flags: keyed, records: clean, stderr: "skipped 3 blank lines"},
 		{file: "a\n\n", records: "=a;", stderr: "skipped 1 blank line"},

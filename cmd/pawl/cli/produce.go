@@ -55,13 +55,15 @@ func (a *App) produceCommand() *cobra.Command {
 		Use: "produce TOPIC", Short: "Produce lines as records", Args: Positional("TOPIC"),
 		Long: `Produce one record for each line of standard input or of a file.
 
-Lines end with LF, CRLF or CR. A byte order mark is dropped, and UTF-16 is converted to UTF-8. Blank lines are skipped
+Lines end with LF, CRLF or CR. Byte order marks are dropped, and UTF-16 is converted to UTF-8. Blank lines are skipped
 with --file or --key-separator; otherwise they are records, as in kafka-console-producer. --raw turns all of this off.
 
 With --whole, the input is a single record, byte for byte unless --encode reads it as JSON.
 
 With --json, the lines of pawl consume --json and pawl dump --records are read as the records that they describe: key, value,
 headers and timestamp. Their topic, partition and offset are ignored. With --records, every line is such an object.
+The command stops at an export that would be stored as plain values: one without --json, one that is indented, or one with
+other lines in it. --raw stores any lines as they are.
 The command stops at a record that is already older than the topic's retention. Without DESCRIBE_CONFIGS on the topic,
 it can only warn that it has not checked.
 
@@ -212,7 +214,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	defer p.close()
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
 	mismatched := 0
-	readErr := lines.forEach(func(line []byte, lineNumber int64) error {
+	filter := exportFilter{flags: f, next: func(line []byte, lineNumber int64) error {
 		r, err := f.parseRecord(line, lineNumber)
 		if err != nil {
 			return err
@@ -226,14 +228,18 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 			return fmt.Errorf("line %d: %w", lineNumber, err)
 		}
 		return p.send(ctx, r)
-	})
+	}}
+	readErr := lines.forEach(filter.add)
+	if readErr == nil {
+		readErr = filter.flush()
+	}
 	flushErr := p.flush(ctx)
 	// A failed record comes first, because it also ends the reading and is explained in more detail.
 	if err := cmp.Or(p.explainFailure(ctx), readErr, flushErr); err != nil {
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
 	lines.printWarnings(a.Err)
-	p.warnOfUncheckedRetention()
+	p.warnOfTimestamps()
 	err = a.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})

@@ -18,11 +18,14 @@ import (
 // jsonExpansion is how much larger than a record its JSON can be: a control character takes six bytes.
 const jsonExpansion = 6
 
+var byteOrderMark = []byte("\ufeff")
+
 // lineReader splits the input of pawl produce into lines.
 type lineReader struct {
 	in             *bufio.Reader
 	flags          produceFlags
 	maxRecordBytes func() int // the record size limit; never less than the constant maxBatchBytes
+	isText         bool       // the input is converted, which --raw prevents
 	skipBlank      bool
 	checkUTF8      bool
 
@@ -34,6 +37,7 @@ func newLineReader(in io.Reader, f produceFlags, maxRecordBytes func() int) *lin
 	r := &lineReader{flags: f, maxRecordBytes: maxRecordBytes}
 	if !f.raw && (!f.whole || f.encode.Value.Enabled) {
 		in = textfile.NewReader(in) // normalizes the encoding and the line endings
+		r.isText = true
 		r.skipBlank = f.fromFile() || f.separator != "" || f.allJSON || f.encode.Enabled()
 		r.checkUTF8 = f.fromFile()
 	}
@@ -55,6 +59,9 @@ func (r *lineReader) forEach(f func(line []byte, number int64) error) error {
 		line, err := r.readLine()
 		// A last line without a newline arrives together with io.EOF, and is still a record.
 		last = err == io.EOF
+		for r.isText && bytes.HasPrefix(line, byteOrderMark) { // where files were concatenated
+			line = line[len(byteOrderMark):]
+		}
 		switch {
 		case last && len(line) == 0:
 			return nil

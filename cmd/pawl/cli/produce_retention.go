@@ -34,8 +34,11 @@ func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err
 		timestamp.UTC().Format(time.RFC3339), p.app.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
 }
 
-// warnOfUncheckedRetention says that records with explicit timestamps were produced without checkRetention's protection.
-func (p *producer) warnOfUncheckedRetention() {
+// warnOfTimestamps says if the topic has replaced explicit timestamps, or if they were produced without checkRetention's protection.
+func (p *producer) warnOfTimestamps() {
+	if p.hasTimestamps && p.settings["message.timestamp.type"] == "LogAppendTime" {
+		fmt.Fprintf(p.app.Err, "warning: the records have lost their timestamps, because topic %s has message.timestamp.type=LogAppendTime\n", p.result.Topic)
+	}
 	if p.hasTimestamps && len(p.settings) == 0 {
 		fmt.Fprintf(p.app.Err, "warning: the records keep their timestamps, and topic %s deletes those that are older than its retention; "+
 			"checking that needs DESCRIBE_CONFIGS on the topic\n", p.result.Topic)

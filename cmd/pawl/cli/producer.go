@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -65,6 +66,9 @@ type offsetRange struct {
 func (p *produceResult) recordOutcome(r *kgo.Record, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if errors.Is(err, context.DeadlineExceeded) { // of deliveryContext
+		err = kgo.ErrRecordTimeout
+	}
 	if err != nil {
 		if p.firstErr == nil {
 			p.firstErr, p.failedRecord = err, r
@@ -107,6 +111,12 @@ type producer struct {
 	hasTimestamps   bool              // the input has had an explicit timestamp
 	settings        map[string]string // of the topic; nil until checkRetention needs them
 	result          produceResult
+	recordOutcome   func(*kgo.Record, error) // that of result, which is bound once
+
+	// The latest result of deliveryContext.
+	deliveryCtx    context.Context
+	cancelDelivery context.CancelFunc
+	deliveryStart  time.Time
 }
 
 // clientKey holds the options in which a producer's clients differ.
@@ -120,7 +130,7 @@ type sendMode int
 const (
 	// sendPlain batches records, and relies on franz-go's delivery timeout.
 	sendPlain sendMode = iota
-	// sendTimestamped is for records with explicit timestamps. Each gets its own timeout, because franz-go
+	// sendTimestamped is for records with explicit timestamps. They time out through their context, because franz-go
 	// measures its delivery timeout from the record's timestamp.
 	sendTimestamped
 	// sendOversized is for a record above the batch limit. It is sent in its own batch, and the broker decides
@@ -133,10 +143,12 @@ func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*p
 	if err != nil {
 		return nil, err
 	}
-	return &producer{
+	p := &producer{
 		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultMaxMessageBytes,
 		result: produceResult{Topic: topic, Partitions: map[int32]*offsetRange{}},
-	}, nil
+	}
+	p.recordOutcome = p.result.recordOutcome
+	return p, nil
 }
 
 // loadLimit looks up the topic's max.message.bytes, once.
@@ -189,6 +201,9 @@ func (p *producer) close() {
 	p.admin.Close()
 	for _, client := range p.clients {
 		client.Close()
+	}
+	if p.cancelDelivery != nil {
+		p.cancelDelivery()
 	}
 }
 
@@ -247,19 +262,24 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 		p.current = client
 	}
 
-	if mode == sendPlain {
-		client.Produce(ctx, r, p.result.recordOutcome)
-	} else {
-		ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
-		client.Produce(ctx, r, func(r *kgo.Record, err error) {
-			cancel()
-			if errors.Is(err, context.DeadlineExceeded) {
-				err = kgo.ErrRecordTimeout
-			}
-			p.result.recordOutcome(r, err)
-		})
+	deliveryCtx := ctx
+	if mode != sendPlain {
+		deliveryCtx = p.deliveryContext(ctx)
 	}
+	client.Produce(deliveryCtx, r, p.recordOutcome)
 	return errors.Join(p.result.err(), ctx.Err())
+}
+
+// deliveryContext returns the context that times out a record which is sent now. The records of a short interval share
+// one, since a timer for each costs as much as producing it.
+func (p *producer) deliveryContext(ctx context.Context) context.Context {
+	const interval = 100 * time.Millisecond
+	if p.deliveryCtx == nil || time.Since(p.deliveryStart) > interval {
+		p.deliveryStart = time.Now()
+		// The previous context is left to expire, because its records may be in flight.
+		p.deliveryCtx, p.cancelDelivery = context.WithTimeout(ctx, p.app.timeout.Duration+interval)
+	}
+	return p.deliveryCtx
 }
 
 // client returns the client for a mode and the current batch limit, and connects it on first use.

@@ -49,8 +49,8 @@ func TestProduceFindsTagAnywhere(t *testing.T) {
 	p := cluster(t)
 	p.ok("", "topic", "create", "t", "--partitions", "1")
 	const values = `{"a":{"pawl_record":1}}` + "\n" + `{"a":"pawl_record"}` + "\n" + `["pawl_record"]` + "\n"
-	p.ok(` { "headers": [{"key":"h"}], "key": "k", "pawl_record": 1, "value": "v" }`+"\n"+values, "produce", "t", "--json")
-	if got := p.ok("", "consume", "t", "--until-end"); got != "v\n"+values {
+	p.ok(values+` { "headers": [{"key":"h"}], "key": "k", "pawl_record": 1, "value": "v" }`, "produce", "t", "--json")
+	if got := p.ok("", "consume", "t", "--until-end"); got != values+"v\n" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -57,14 +57,17 @@ func TestConsumeEndsOnMarkersAndOpenTransactions(t *testing.T) {
 	p := cluster(t)
 	p.ok("", "topic", "create", "orders", "--partitions", "1")
 	first := p.openTxn("a", "committed")
-	p.wantOrders("")
+	p.warns("consume orders --until-end", "offsets 0-0 of partition 0 are left out")
 	p.endTxn(first, kgo.TryCommit)
 	p.wantOrders("committed ")
 
 	// The last stable record is aborted, and its marker is above the last stable offset.
 	aborted, open := p.openTxn("b", "aborted"), p.openTxn("c", "open")
 	p.endTxn(aborted, kgo.TryAbort)
-	p.wantOrders("committed ")
+	code, out, stderr := p.run("", "consume", "orders", "--until-end", "--timeout", "1m")
+	if code != ExitOK || out != "committed\n" || !strings.Contains(stderr, "offsets 3-4 of partition 0 are left out") {
+		t.Errorf("exit %d, %q, %q", code, out, stderr)
+	}
 	p.wantOrders("committed aborted open ", "--isolation", "read_uncommitted")
 	p.endTxn(open, kgo.TryCommit)
 	p.wantOrders("committed open ")

@@ -5,13 +5,7 @@ package recordjson
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"math"
-	"reflect"
-	"slices"
-	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,14 +41,21 @@ type Header struct {
 // TagValue is the version of the format.
 const TagValue = 1
 
+// QuotedTag is the name of the field that marks an exported record, as JSON.
+const QuotedTag = `"pawl_record"`
+
 // MaxTimestamp is the latest timestamp that franz-go can produce, since it converts to nanoseconds.
 const MaxTimestamp = math.MaxInt64 / 1_000_000
 
 // HasTag reports whether a line is an exported record rather than a value that happens to be JSON.
 // That is an object with a pawl_record field at its top level, even if it is malformed after that field.
 func HasTag(line []byte) bool {
-	if !bytes.Contains(line, []byte(`"pawl_record"`)) {
+	members, isObject := bytes.CutPrefix(bytes.TrimLeft(line, " \t\r\n"), []byte("{"))
+	if !isObject || !bytes.Contains(members, []byte(QuotedTag)) {
 		return false
+	}
+	if bytes.HasPrefix(members, []byte(QuotedTag)) { // as pawl writes it
+		return true
 	}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	if open, err := decoder.Token(); err != nil || open != json.Delim('{') {
@@ -95,69 +96,4 @@ func textOrBytes(field []byte) (text *string, binary []byte) {
 		return new(string(field)), nil
 	}
 	return nil, field
-}
-
-// Parse returns the key, value, headers and timestamp of a line. Absent fields are null.
-func Parse(line []byte) (*kgo.Record, error) {
-	var parsed Record
-	decoder := json.NewDecoder(bytes.NewReader(line))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&parsed); err != nil {
-		return nil, explainDecodeError(err)
-	}
-	hasTrailingData := len(bytes.TrimSpace(line[decoder.InputOffset():])) > 0
-	switch {
-	case !utf8.Valid(line):
-		return nil, errors.New("not UTF-8")
-	case hasTrailingData || bytes.TrimSpace(line)[0] != '{':
-		return nil, errors.New("not a single JSON object")
-	case parsed.Tag != 0 && parsed.Tag != TagValue:
-		return nil, fmt.Errorf("pawl_record is %d, want %d", parsed.Tag, TagValue)
-	case parsed.Key != nil && parsed.KeyBase64 != nil, parsed.Value != nil && parsed.ValueBase64 != nil,
-		slices.ContainsFunc(parsed.Headers, func(h Header) bool { return h.Value != nil && h.ValueBase64 != nil }):
-		return nil, errors.New("a field is given both as text and in base64")
-	case parsed.KeyDecoded != nil && parsed.Key == nil && parsed.KeyBase64 == nil,
-		parsed.ValueDecoded != nil && parsed.Value == nil && parsed.ValueBase64 == nil:
-		return nil, errors.New("key_decoded and value_decoded only describe a key and a value, and cannot replace them")
-	case parsed.Timestamp != nil && (*parsed.Timestamp > MaxTimestamp || *parsed.Timestamp < -MaxTimestamp):
-		return nil, fmt.Errorf("timestamp %d is not between the years 1678 and 2262: give milliseconds, or null for the current time", *parsed.Timestamp)
-	}
-	r := &kgo.Record{Key: fieldBytes(parsed.Key, parsed.KeyBase64), Value: fieldBytes(parsed.Value, parsed.ValueBase64)}
-	if parsed.Timestamp != nil {
-		r.Timestamp = time.UnixMilli(*parsed.Timestamp)
-	}
-	for _, h := range parsed.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(fieldBytes(&h.Key, h.KeyBase64)), Value: fieldBytes(h.Value, h.ValueBase64)})
-	}
-	return r, nil
-}
-
-// explainDecodeError restates a type error without Go's types.
-func explainDecodeError(err error) error {
-	mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err)
-	if !ok {
-		return err
-	}
-	want := "an integer in range"
-	field := mismatch.Field
-	switch {
-	case field == "":
-		return errors.New("not a single JSON object")
-	case strings.HasSuffix(field, "_base64"):
-		want = "a string in base64"
-	case mismatch.Type.Kind() == reflect.String && strings.HasSuffix(field, "value"):
-		want = `a string or null; write JSON as a string, as in "value":"{\"id\":7}"`
-	case mismatch.Type.Kind() == reflect.String:
-		want = "a string or null"
-	case strings.HasPrefix(field, "headers"):
-		want = "a list of objects with a key and a value"
-	}
-	return fmt.Errorf("%s is a JSON %s, want %s", mismatch.Field, mismatch.Value, want)
-}
-
-func fieldBytes(text *string, binary []byte) []byte {
-	if text == nil || binary != nil {
-		return binary
-	}
-	return []byte(*text)
 }
