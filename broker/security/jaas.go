@@ -127,6 +127,14 @@ func parseJAAS(text string) ([]loginModule, error) {
 	return modules, p.err
 }
 
+// JAASOptions returns the options of a client's sasl.jaas.config, or nil unless it is one valid entry.
+func JAASOptions(text string) Properties {
+	if modules, err := parseJAAS(text); err == nil && len(modules) == 1 {
+		return modules[0].options
+	}
+	return nil
+}
+
 // parseJAASFile reads sections of the form `name { entries };`.
 func parseJAASFile(text string) (map[string][]loginModule, error) {
 	p := newJAASParser(text)
@@ -147,6 +155,8 @@ var (
 	jaasSpace  = regexp.MustCompile(`^(?s:\s|//[^\n]*|/\*.*?\*/)*`)
 	jaasToken  = regexp.MustCompile(`^(?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[=;{}]|[^\s=;{}"']+)`)
 	jaasEscape = regexp.MustCompile(`(?s)\\(?:[0-3][0-7]{0,2}|[4-7][0-7]?|.)`)
+	// jaasCommentedWord matches a bare word in which a comment begins.
+	jaasCommentedWord = regexp.MustCompile(`^([^"']+?)/[/*]`)
 )
 
 // unescapeJAAS resolves one escape sequence as Java's StreamTokenizer does.
@@ -182,6 +192,9 @@ func (p *jaasParser) next() {
 	p.offset += len(p.token)
 	p.offset += len(jaasSpace.FindString(p.text[p.offset:]))
 	p.token = jaasToken.FindString(p.text[p.offset:])
+	if word := jaasCommentedWord.FindStringSubmatch(p.token); word != nil {
+		p.token = word[1]
+	}
 	if p.token == "" && p.offset < len(p.text) {
 		p.err = errors.New("invalid JAAS syntax: a quotation mark is not closed")
 	}
@@ -214,6 +227,17 @@ func (p *jaasParser) word(what string) string {
 	return word
 }
 
+// value consumes the value of an option. Java allows no line ending in a string, so one that is not escaped has come
+// with the text of a file, through a config provider or a variable.
+func (p *jaasParser) value(option string) string {
+	token := p.token
+	word := p.word("a value")
+	if strings.ContainsAny(token, "\r\n") {
+		return FileValue(option, word)
+	}
+	return word
+}
+
 // modules parses entries up to the token end, which it does not consume. The control flag of an entry is
 // checked and then ignored.
 func (p *jaasParser) modules(end string) (modules []loginModule) {
@@ -226,7 +250,7 @@ func (p *jaasParser) modules(end string) (modules []loginModule) {
 		for p.token != ";" && p.token != "" {
 			name := p.word("an option")
 			p.expect("=")
-			m.options[name] = p.word("a value")
+			m.options[name] = p.value(name)
 		}
 		p.expect(";")
 		modules = append(modules, m)

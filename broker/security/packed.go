@@ -140,7 +140,7 @@ func (m *packedMechanism) load() (cfg *tls.Config, _ sasl.Mechanism, err error) 
 			if err != nil {
 				return nil, nil, &KeyError{key, err}
 			}
-			props[key] = strings.TrimRight(string(content), "\r\n")
+			props[key] = FileValue(key, string(content))
 			if props[key] == "" && strings.HasPrefix(key, "sasl.") { // a key store's password may be empty
 				emptySecret = &KeyError{key, fmt.Errorf("the file of %s is empty", value)}
 			}

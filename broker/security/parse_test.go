@@ -33,6 +33,27 @@ func TestJAASEscapesAreJavas(t *testing.T) {
 	}
 }
 
+func TestJAASCommentEndsABareWord(t *testing.T) {
+	for _, text := range []string{
+		"m required// note\n p=/a/b q=\"c//d\";",
+		"m/* \"note\" */required p=/a/b// note\n q='c//d';",
+	} {
+		if got := JAASOptions(text); len(got) != 2 || got["p"] != "/a/b" || got["q"] != "c//d" {
+			t.Errorf("%q has the options %q", text, got)
+		}
+	}
+}
+
+func TestJAASPasswordFromAFileIsItsFirstLine(t *testing.T) {
+	const pem = "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n"
+	options := JAASOptions("m required user_a=\"a\r\n\" password=\"b\nnote\" escaped=\"c\\n\" ssl.truststore.certificates=\"" + pem + "\";")
+	for option, want := range map[string]string{"user_a": "a", "password": "b", "escaped": "c\n", "ssl.truststore.certificates": pem} {
+		if options[option] != want {
+			t.Errorf("%s is %q, want %q", option, options[option], want)
+		}
+	}
+}
+
 func TestJAASFileWithAPlaceholderIsRejected(t *testing.T) {
 	for value, ok := range map[string]bool{"${admin.password}": false, "a${/}b": false, "a${b": true, "$a{b}": true} {
 		file := `Client { a.B required p="${unused}"; }; KafkaServer { ` + moduleClass(plainMechanism) + ` required user_admin="` + value + `"; };`
@@ -60,7 +81,7 @@ func FuzzJAAS(f *testing.F) {
 		if sections, err := parseJAASFile(text); err == nil && len(sections) > strings.Count(text, "}") {
 			t.Errorf("%d sections", len(sections))
 		}
-		modules, err := parseJAAS(`m required p="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + `";`)
+		modules, err := parseJAAS(`m required p="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace(text) + `";`)
 		if err != nil || modules[0].options["p"] != text {
 			t.Errorf("got %#v, %v", modules, err)
 		}

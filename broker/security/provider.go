@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const providerTimeout = 5 * time.Second
@@ -133,7 +135,7 @@ func (t *tokenSource) token(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("sasl.oauthbearer.token.endpoint.url: %v", err)
 	}
 	if t.source.path != "" {
-		return strings.TrimSpace(string(data)), nil
+		return strings.TrimSpace(textfile.FirstLine(string(data))), nil
 	}
 	var grant struct {
 		Token   string      `json:"access_token"`

@@ -5,6 +5,7 @@ package textfile
 import (
 	"bytes"
 	"io"
+	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -20,6 +21,14 @@ func NewReader(r io.Reader) io.Reader {
 
 // Normalize applies NewReader to a whole file.
 func Normalize(file []byte) ([]byte, error) { return io.ReadAll(NewReader(bytes.NewReader(file))) }
+
+// FirstLine returns the text before the first line ending. That is the password or the token that a file holds.
+func FirstLine(text string) string {
+	if end := strings.IndexAny(text, "\r\n"); end >= 0 {
+		return text[:end]
+	}
+	return text
+}
 
 // promptDecoder keeps BOMOverride from waiting for a third byte after a first line such as "y\n".
 type promptDecoder struct {

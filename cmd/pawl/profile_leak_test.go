@@ -18,7 +18,7 @@ func TestEnvironmentsLoginDoesNotReachAProfile(t *testing.T) {
 	u := newAccount(t).with("PAWL_COMMAND_CONFIG", "prod")
 	u.expect(0, "profile create test --brokers test:1 -X security.protocol=SASL_PLAINTEXT -X sasl.username=test -X sasl.password=t")
 	u.expect(0, "profile create open --brokers open:1")
-	u.expect(0, "profile use test")
+	u = u.with("PAWL_PROFILE", "test")
 	for line, want := range map[string]string{
 		"topic list":                                 "test@test:1",
 		"topic list --profile open":                  "ANONYMOUS@open:1",

@@ -110,7 +110,7 @@ func TestProfilePrecedence(t *testing.T) {
 		{"PAWL_PROFILE=test", "topic list --profile prod", "alice@prod:1"},
 		{"PAWL_PROFILE=none", "topic list", none},
 		{"", "topic list -X sasl.username=carol", "carol@prod:1"},
-		{"", "topic list --command-config bob", "bob@prod:1"},
+		{"", "topic list --command-config bob --profile prod", "bob@prod:1"},
 		{"", "topic list --brokers other:1", "ANONYMOUS@other:1"},
 		{"", "topic list -X bootstrap.servers=other:1", "ANONYMOUS@other:1"},
 		{"PAWL_BROKERS=other:1", "topic list", "ANONYMOUS@other:1"},

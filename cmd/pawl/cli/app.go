@@ -17,7 +17,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -46,8 +45,6 @@ type App struct {
 	config     clientConfig   // configFile with properties applied
 	dialer     *dialer.Dialer // nil unless the command has ClientFlags
 	lastSeed   atomic.Int32   // index in brokers of the one that responded last
-
-	acceptedLogin atomic.Pointer[sasl.Mechanism] // see passwordTrial
 
 	profileFlag  string
 	profileInUse string // empty if config has nothing from a profile

@@ -77,7 +77,7 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 				}
 				f.Duration = 0
 			}
-			if f.TLS, f.SASL, err = a.credentials(); err != nil {
+			if f.TLS, f.SASL, err = a.config.credentials(); err != nil {
 				return err
 			}
 			return a.runBench(cmd.Context(), f, phases)

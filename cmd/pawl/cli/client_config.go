@@ -63,19 +63,15 @@ func (c clientConfig) readFile(file string) error {
 	entries, err := properties.Parse(f, file)
 	written := map[string]string{}
 	for _, e := range entries {
-		if name, value, ok := strings.Cut(e.Value, "="); ok && e.Key == "export" { // a shell's variable may name a cluster
-			e.Key, e.Value = "export "+name, value
-		}
 		written[e.Key] = e.Value
 		key := canonicalKey(e.Key)
 		// Beside an alias that the Java client ignores, its own key wins.
 		isShadowed := key != e.Key && written[key] != "" && e.Key != "sasl.mechanisms"
 		switch {
-		case key == serversKey && e.Value == "":
 		case !isShadowed:
 			c[key] = e.Value
 		case key == serversKey && !slices.Equal(c.bootstrapServers(), clientConfig{key: e.Value}.bootstrapServers()):
-			c[serversKey], c[conflictingServersKey] = "", e.Key // librdkafka takes the last
+			c[key] = "" // librdkafka takes the last, so the file names no one cluster
 		}
 	}
 	return err
@@ -171,7 +167,7 @@ func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 // options returns the client id and the login as options, and the TLS configuration for the dialer.
 func (a *App) options() ([]kgo.Opt, *tls.Config, error) {
 	opts := []kgo.Opt{kgo.ClientID(cmp.Or(a.config["client.id"], "pawl"))}
-	tlsConfig, mechanism, err := a.credentials()
+	tlsConfig, mechanism, err := a.config.credentials()
 	if mechanism != nil {
 		opts = append(opts, kgo.SASL(mechanism))
 	}

@@ -40,13 +40,16 @@ func startLoginNode(t *testing.T) loginNode {
 	}
 	file := func(content []byte) string { return securitytest.File(t, content) }
 	ca, issuer := securitytest.NewCA(), securitytest.NewIssuer("k")
+	secret := file([]byte("Lantern-58\n"))
 	var loader config.Flags
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	loader.Register(flags)
 	for _, setting := range []string{
 		"log.dirs=" + t.TempDir(), "listeners=ADMIN://127.0.0.1:0,SASL_SSL://127.0.0.1:0,SSL://127.0.0.1:0", "inter.broker.listener.name=ADMIN",
 		"listener.security.protocol.map=ADMIN:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512,OAUTHBEARER",
-		"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=Harbor-17 user_guest=Lantern-58;",
+		"listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=Harbor-17 user_guest=Lantern-58 " +
+			`user_ana="${dir:` + filepath.Dir(secret) + ":" + filepath.Base(secret) + `}";`,
+		"config.providers=dir", "config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider",
 		"pawl.bootstrap.scram.users=SCRAM-SHA-512=[name=chart,password=\"Lantern-58\n\"]", "connection.failed.authentication.delay.ms=0",
 		"sasl.oauthbearer.jwks.endpoint.url=file:" + file(issuer.JWKS()), "sasl.oauthbearer.expected.issuer=issuer", "sasl.oauthbearer.expected.audience=kafka",
 		"ssl.keystore.location=" + file(ca.Issue("node").PEM()), "ssl.truststore.location=" + file(ca.CertPEM()),
@@ -187,6 +190,8 @@ func TestClientFilesAndFlags(t *testing.T) {
 		{"$SASL|$TRUST|sasl.username=admin|sasl.password.location=missing", "sasl.password=Harbor-17", "^admin$", false},
 		{"$SASL|$TRUST|sasl.username=admin|sasl.password.location=$PASSWORD_FILE", "", "error: .*check the credentials", false},
 		{"$SASL|$TRUST|sasl.mechanism=SCRAM-SHA-512|sasl.username=chart|sasl.password.location=$PASSWORD_FILE", "", "^chart$", false},
+		{"$SASL|$TRUST|sasl.mechanism=SCRAM-SHA-512|sasl.username=chart|sasl.password=Lantern-58", "", "^chart$", false},
+		{"$SASL|$TRUST|sasl.mechanism=PLAIN|sasl.username=ana|sasl.password=Lantern-58", "", "^ana$", true},
 		{"$SASL|$TRUST|$JAAS", "sasl.password.location=" + os.DevNull, "error: .*sasl.password.location: the file is empty", false},
 
 		// OAuth.
@@ -221,7 +226,7 @@ func asEditorsSave(text string) map[string]string {
 	}
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string]string{
-		"LF": text, "CRLF": crlf, "CR": strings.ReplaceAll(text, "\n", "\r"), "no final newline": strings.TrimSuffix(text, "\n"), "blank line": text + "\n",
+		"LF": text, "CRLF": crlf, "CR": strings.ReplaceAll(text, "\n", "\r"), "no final newline": strings.TrimSuffix(text, "\n"), "blank line": text + "\n", "comment": text + "# note\n",
 		"byte order mark": "\ufeff" + crlf, "UTF-16LE": asUTF16(binary.LittleEndian, crlf), "UTF-16BE": asUTF16(binary.BigEndian, text),
 	}
 }
@@ -257,25 +262,26 @@ func TestLinkTakesLibrdkafkasFile(t *testing.T) {
 	}
 }
 
-func TestRegistryAcceptsEitherReadingOfAPasswordFile(t *testing.T) {
-	for _, stored := range []string{"Lantern-58", "Lantern-58\n", "other"} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if _, password, _ := r.BasicAuth(); password != stored {
-				w.WriteHeader(http.StatusUnauthorized)
-			}
-			fmt.Fprint(w, "[]")
-		}))
-		defer server.Close()
-		app := New(nil, nil, nil, func(string) string { return "" })
-		app.timeout.Duration = defaultTimeout
-		registry, err := app.SourceRegistry(server.URL, "", []string{"security.protocol=SASL_PLAINTEXT", "basic.auth.credentials.source=SASL_INHERIT",
-			"sasl.username=admin", "sasl.password.location=" + securitytest.File(t, []byte("Lantern-58\n"))})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer registry.Close()
-		if _, err := registry.Subjects(t.Context(), false); (err != nil) != (stored == "other") {
-			t.Errorf("with the password %q: got %v", stored, err)
-		}
+func TestRegistryGetsOnlyTheFirstLineOfAPasswordFile(t *testing.T) {
+	passwords := make(chan string, 10)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		passwords <- password
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+	app := New(nil, nil, nil, func(string) string { return "" })
+	app.timeout.Duration = defaultTimeout
+	registry, err := app.SourceRegistry(server.URL, "", []string{"security.protocol=SASL_PLAINTEXT", "basic.auth.credentials.source=SASL_INHERIT",
+		"sasl.username=admin", "sasl.password.location=" + securitytest.File(t, []byte("Lantern-58\n"))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer registry.Close()
+	if _, err := registry.Subjects(t.Context(), false); err == nil {
+		t.Error("the rejected request has succeeded")
+	}
+	if first := <-passwords; first != "Lantern-58" || len(passwords) > 0 {
+		t.Errorf("the registry got %q and %d more passwords", first, len(passwords))
 	}
 }

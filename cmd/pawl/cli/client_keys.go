@@ -5,7 +5,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,8 +16,6 @@ const (
 	jaasKey, userKey, passwordKey = "sasl.jaas.config", "sasl.username", "sasl.password"
 	// systemCertificates is librdkafka's CA location for the certificates of the operating system.
 	systemCertificates = "probe"
-	// conflictingServersKey holds, in a clientConfig, the alias of bootstrap.servers that names other brokers in the same file.
-	conflictingServersKey = "conflicting servers"
 )
 
 // clientPropertyKeys are the properties that have an effect, in the spellings of the Java client and of librdkafka. Other
@@ -130,24 +127,4 @@ func (a *App) warnOfIgnoredKeys(config clientConfig) {
 	if err := config.checkSupport(ignoredWithWarning); err != nil {
 		fmt.Fprintln(a.Err, "warning:", err)
 	}
-}
-
-var (
-	// addressKey matches the keys with which controllers' clients, older clients and frameworks name a cluster.
-	addressKey = regexp.MustCompile(`(?i)(bootstrap[._-]?(servers?|controllers)|broker[._-]list|(^| |kafka[._-])brokers|zookeeper\.connect)"?$`)
-	// localCluster matches the default broker, and the default ZooKeeper beside it.
-	localCluster = regexp.MustCompile(`\b(localhost|127\.0\.0\.1):(9092|2181)\b`)
-)
-
-// checkNoOtherCluster rejects a file that names a cluster in a way that a command cannot follow.
-func (c clientConfig) checkNoOtherCluster() error {
-	if alias := c[conflictingServersKey]; alias != "" {
-		return Usage("client properties: %s differs from %s; remove one of them", alias, serversKey)
-	}
-	for _, key := range slices.Sorted(maps.Keys(c)) {
-		if key != serversKey && addressKey.MatchString(key) && c[key] != "" && !localCluster.MatchString(c[key]) {
-			return Usage("client properties: %s is not supported: name the brokers with %s or --brokers, and remove any prefix from the other keys", key, serversKey)
-		}
-	}
-	return nil
 }

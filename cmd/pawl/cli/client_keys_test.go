@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"os"
 	"reflect"
@@ -53,35 +54,97 @@ func TestFileDecidesTheCluster(t *testing.T) {
 		{"metadata.broker.list=SASL_SSL://" + other, "", other},
 		{"metadata.broker.list=a:1\nbootstrap.servers=" + other, "", other},
 		{"bootstrap.servers=" + other + "\nmetadata.broker.list=" + other, "", other},
-		{"metadata.broker.list=" + other + "\nbootstrap.servers=", "", other},
+		{"bootstrap.servers=", "--brokers " + other, other},
 		{"bootstrap.servers=a:1", "-X metadata.broker.list=" + other, other},
 		{"metadata.broker.list=a:1", "-X bootstrap.servers=" + other, other},
 		{"metadata.broker.list=a:1", "--brokers " + other, other},
 		{"bootstrap.controllers=a:1", "--brokers " + other, other},
 		{"bootstrap.servers=a:1\nmetadata.broker.list=b:1", "--brokers " + other, other},
 		{"bootstrap.controllers=a:1\nbootstrap.servers=" + other, "", other},
-		{"acks=all", "", defaultBroker},
-		{"zookeeper.connect=localhost:2181", "", defaultBroker},
-		{"spring.kafka.bootstrap-servers=localhost:9092", "", defaultBroker},
 	} {
 		if got := runOffline(t, c.file, strings.Fields(c.flags)...); !slices.Equal(got.dialed, []string{c.want}) {
 			t.Errorf("%q %s: dialed %v, want %s: %s", c.file, c.flags, got.dialed, c.want, got.stderr)
 		}
 	}
-	for file, want := range map[string]string{
-		"bootstrap.servers=a:1\nmetadata.broker.list=" + other: "metadata.broker.list differs from bootstrap.servers",
-		"export KAFKA_BROKERS=a:1\nexport DEBUG=1":             "export KAFKA_BROKERS is not supported",
-		"bootstrap.controllers=a:1":                            "bootstrap.controllers is not supported: name the brokers with bootstrap.servers or --brokers",
-		"zookeeper.connect=zk:2181":                            "zookeeper.connect",
-		"bootstrap.server=" + other:                            "bootstrap.server is",
-		"consumer.bootstrap.servers=" + other:                  "consumer.bootstrap.servers",
-		"spring.kafka.bootstrap-servers=a:9092":                "spring.kafka.bootstrap-servers",
-		"KAFKA_BROKERS=" + other:                               "KAFKA_BROKERS",
-		"{\n\"bootstrap.servers\": \"a:1\"\n}":                 "bootstrap.servers",
-	} {
-		if got := runOffline(t, file); got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, want) {
-			t.Errorf("%q: got %+v, want only an error with %q", file, got, want)
+}
+
+// withCurrentProfile returns an environment in which the profile prod is the current one.
+func withCurrentProfile(t *testing.T) map[string]string {
+	env := map[string]string{"XDG_CONFIG_HOME": t.TempDir()}
+	for _, line := range []string{"profile create prod --brokers prod:1", "profile use prod"} {
+		if got := runOfflineIn(t, env, strings.Fields(line)...); got.code != ExitOK {
+			t.Fatal(got.stderr)
 		}
+	}
+	return env
+}
+
+func TestClientFileNeedsANamedCluster(t *testing.T) {
+	for _, env := range []map[string]string{{}, withCurrentProfile(t)} {
+		for _, text := range []string{
+			"spring.kafka.bootstrap-servers=localhost:9092", "spring.cloud.stream.kafka.binder.brokers=prod:9092", "boostrap.servers=a:1",
+			"bootstrap.controllers=a:1", "zookeeper.connect=localhost:2181", "export KAFKA_BROKERS=a:1", "{\n\"bootstrap.servers\": \"a:1\"\n}",
+			layerFiles["PLAIN"], "",
+		} {
+			file := securitytest.File(t, []byte(text))
+			byVariable := maps.Clone(env)
+			byVariable[configVariable] = file
+			for _, got := range []offline{
+				runOfflineIn(t, env, "topic", "delete", "orders", "--command-config", file),
+				runOfflineIn(t, byVariable, "topic", "delete", "orders"),
+			} {
+				if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, "add bootstrap.servers to it, or give --brokers or --profile") {
+					t.Errorf("%q: got %+v, want only an error that says what to add", text, got)
+				}
+			}
+		}
+	}
+}
+
+func TestWaysToNameTheClusterOfAClientFile(t *testing.T) {
+	file := securitytest.File(t, []byte(layerFiles["PLAIN"]))
+	for _, c := range []struct{ variable, flags, want string }{
+		{"", "--brokers a:1", "a:1"},
+		{"", "-X bootstrap.servers=a:1", "a:1"},
+		{"", "--profile prod", "prod:1"},
+		{"PAWL_BROKERS=a:1", "", "a:1"},
+		{"PAWL_PROFILE=prod", "", "prod:1"},
+	} {
+		env := withCurrentProfile(t)
+		name, value, _ := strings.Cut(c.variable, "=")
+		env[name] = value
+		got := runOfflineIn(t, env, append([]string{"topic", "delete", "orders", "--command-config", file}, strings.Fields(c.flags)...)...)
+		if !slices.Equal(got.dialed, []string{c.want}) {
+			t.Errorf("%s %s: got %+v, want a connection to %s", c.variable, c.flags, got, c.want)
+		}
+	}
+}
+
+func TestEmptyAddressOrFileIsRejected(t *testing.T) {
+	file := securitytest.File(t, []byte("bootstrap.servers="))
+	for _, c := range []struct{ variable, line, want string }{
+		{"", "topic delete t --brokers=", "--brokers has an empty address"},
+		{"", "topic delete t --brokers=a:1,", "--brokers has an empty address"},
+		{"", "topic delete t -X bootstrap.servers=", "bootstrap.servers is empty"},
+		{"", "topic delete t --command-config " + file, "bootstrap.servers is empty"},
+		{"", "topic delete t --command-config=", `"--command-config" flag: the value is empty`},
+		{"", "profile create new --brokers a:1 --command-config=", `"--command-config" flag: the value is empty`},
+		{"", "produce t --file=", `"--file" flag: the value is empty`},
+		{"", "produce t --encode --registry=", `"--registry" flag: the value is empty`},
+		{"", "produce t --encode -X schema.registry.url=", `registry address ""`},
+		{brokersVariable, "topic delete t", "PAWL_BROKERS has an empty address"},
+		{registryVariable, "produce t --encode", "PAWL_REGISTRY is empty"},
+		{configVariable, "topic delete t", "names no cluster"},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			env := withCurrentProfile(t)
+			if c.variable != "" {
+				t.Setenv(c.variable, "")
+			}
+			if got := runOfflineIn(t, env, strings.Fields(c.line)...); got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, c.want) {
+				t.Errorf("pawl %s: got %+v, want only an error", c.line, got)
+			}
+		})
 	}
 }
 
@@ -93,7 +156,7 @@ func TestConflictingFileIsRejectedBesideAProfile(t *testing.T) {
 	}
 	file := securitytest.File(t, []byte("bootstrap.servers=a:1\nmetadata.broker.list=b:1"))
 	got := runOfflineIn(t, env, "topic", "create", "orders", "--profile", "prod", "--command-config", file)
-	if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, "metadata.broker.list differs") {
+	if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, "differs from metadata.broker.list") {
 		t.Errorf("got %+v, want only an error about the two keys", got)
 	}
 }
@@ -216,6 +279,50 @@ func TestFlagsReplaceOtherSpellings(t *testing.T) {
 	}
 }
 
+func TestFlagsKeepTokenauth(t *testing.T) {
+	const entry = jaasKey + `=org.apache.kafka.common.security.scram.ScramLoginModule required tokenauth="true"`
+	const scram = "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"
+	asID := []string{"sasl.username=id", "sasl.password=hmac"}
+	isToken := func(config clientConfig, err error) bool {
+		t.Helper()
+		_, mechanism, credentialsErr := config.credentials()
+		if err := errors.Join(err, credentialsErr); err != nil {
+			t.Fatal(err)
+		}
+		_, first, _ := mechanism.Authenticate(t.Context(), "")
+		if !bytes.Contains(first, []byte("n=id,")) {
+			t.Errorf("another user logs in: %s", first)
+		}
+		return bytes.Contains(first, []byte("tokenauth=true"))
+	}
+	for _, c := range []struct {
+		file  string
+		flags []string
+		want  bool
+	}{
+		{entry + ";", asID, true},
+		{entry + " username=id password=old;", asID, true},
+		{entry + ";\nsasl.username=id\nsasl.password.location=" + securitytest.File(t, []byte("hmac\n")), nil, true},
+		{"sasl.username=id\nsasl.password=hmac", []string{entry + ";"}, true},
+		{entry + " username=other password=old;", asID, false},
+		{entry + ";\nsasl.username=other\nsasl.password=old", asID, false},
+	} {
+		file := securitytest.File(t, []byte(scram+c.file))
+		if got := isToken(loadClientConfig(file, c.flags)); got != c.want {
+			t.Errorf("%q with %q logs in with a token: %t", c.file, c.flags, got)
+		}
+		env := map[string]string{"XDG_CONFIG_HOME": t.TempDir()}
+		args := []string{"profile", "create", "p", "--command-config", file}
+		for _, flag := range c.flags {
+			args = append(args, "-X", flag)
+		}
+		runOfflineIn(t, env, args...)
+		if got := isToken(New(nil, nil, nil, func(name string) string { return env[name] }).loadProfile("p")); got != c.want {
+			t.Errorf("the profile of %q with %q logs in with a token: %t", c.file, c.flags, got)
+		}
+	}
+}
+
 func FuzzClientConfig(f *testing.F) {
 	f.Add("metadata.broker.list=a:1\r\nbootstrap.servers=\nconfig.providers=(\n"+layerFiles["PLAIN"], "pw\r\nrest")
 	f.Add(layerFiles["OAUTHBEARER"], "\xff\xfep\x00")
@@ -227,8 +334,8 @@ func FuzzClientConfig(f *testing.F) {
 		if config.readFile(securitytest.File(t, []byte(file))) != nil || config.override(clientConfig{userKey: "guest", passwordKey: "p"}) != nil {
 			return
 		}
-		_, _ = config.checkSupport(rejected), config.checkNoOtherCluster() // must not panic
-		if config[userKey] != "guest" || config[jaasKey]+config[passwordFileKey] != "" {
+		_ = config.checkSupport(rejected) // must not panic
+		if config[userKey] != "guest" || strings.Contains(config[jaasKey], "password") || config[passwordFileKey] != "" {
 			t.Errorf("the login of %q survives the flags", file)
 		}
 	})

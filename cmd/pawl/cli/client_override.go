@@ -7,11 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/security"
 )
 
 // Each of these lists has the spellings of one credential.
 var (
-	passwordKeys    = []string{passwordKey, passwordFileKey, verbatimPasswordKey}
+	passwordKeys    = []string{passwordKey, passwordFileKey}
 	privateKeyKeys  = []string{"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem"}
 	certificateKeys = []string{"ssl.keystore.certificate.chain", "ssl.certificate.location", "ssl.certificate.pem"}
 	trustKeys       = []string{"ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"}
@@ -19,7 +21,7 @@ var (
 
 // loginKeys are the keys that say who logs in, by the kind of mechanism that reads them.
 var loginKeys = map[string][]string{
-	"password": {userKey, passwordKey, passwordFileKey, verbatimPasswordKey},
+	"password": {userKey, passwordKey, passwordFileKey},
 	"gssapi":   {"sasl.kerberos.principal", "sasl.kerberos.keytab"},
 	"oauthbearer": {"sasl.oauthbearer.token",
 		"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret"},
@@ -41,6 +43,16 @@ func (c clientConfig) firstSet(keys ...string) string {
 	return ""
 }
 
+// removeJAASLogin removes the JAAS entry, whose user and password are overridden. Its option tokenauth stays, unless it
+// is for another user.
+func (c clientConfig) removeJAASLogin(user string) {
+	options := security.JAASOptions(c[jaasKey])
+	delete(c, jaasKey)
+	if strings.EqualFold(options["tokenauth"], "true") && cmp.Or(c[userKey], options["username"], user) == user {
+		c[jaasKey] = "org.apache.kafka.common.security.scram.ScramLoginModule required tokenauth=true;"
+	}
+}
+
 // override applies flags. It fails if they name a user, and c would still log in as its own.
 func (c clientConfig) override(flags clientConfig) error {
 	hasOwnLogin := c.protocol().SASL() || c.protocol().TLS() && c.firstSet(privateKeyKeys...) != ""
@@ -51,12 +63,15 @@ func (c clientConfig) override(flags clientConfig) error {
 		remove(flags.firstSet(keys...) != "", keys...)
 	}
 	remove(flags["ssl.keystore.location"] != "", certificateKeys...)
-	remove(flags[userKey] != "" && flags.firstSet(passwordKeys...) != "", jaasKey)
+	if flags[userKey] != "" && flags.firstSet(passwordKeys...) != "" {
+		c.removeJAASLogin(flags[userKey])
+	}
 	remove(flags.firstSet(loginKeys["oauthbearer"]...) != "", "sasl.oauthbearer.token")
 	// A JAAS entry may also have only options, such as extensions, for the file's login.
-	remove(flags[jaasKey] != "", loginKeys["password"]...)
-	remove(strings.Contains(flags[jaasKey], "principal"), loginKeys["gssapi"]...)
-	remove(strings.Contains(flags[jaasKey], "clientId"), loginKeys["oauthbearer"]...)
+	options := security.JAASOptions(flags[jaasKey])
+	remove(options["username"]+options["password"] != "", loginKeys["password"]...)
+	remove(options["principal"] != "", loginKeys["gssapi"]...)
+	remove(options["clientId"] != "", loginKeys["oauthbearer"]...)
 	maps.Copy(c, flags)
 
 	named := cmp.Or(flags.firstSet(loginKeys["password"]...), flags.firstSet(loginKeys["gssapi"]...), flags.firstSet(loginKeys["oauthbearer"]...))

@@ -6,7 +6,6 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -243,18 +242,4 @@ func awaitNodes(ctx context.Context, client *kgo.Client, needed func(cluster *km
 		}
 		return nil
 	})
-}
-
-// seeds returns the bootstrap brokers: --brokers, PAWL_BROKERS, bootstrap.servers or the default.
-func (a *App) seeds() []string {
-	if len(a.brokers) > 0 {
-		return a.brokers
-	}
-	if list := a.Getenv("PAWL_BROKERS"); list != "" {
-		return strings.Split(list, ",")
-	}
-	if servers := a.config.bootstrapServers(); len(servers) > 0 {
-		return servers
-	}
-	return []string{defaultBroker}
 }

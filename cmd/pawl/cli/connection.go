@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -20,6 +21,8 @@ import (
 const (
 	serversKey  = "bootstrap.servers"
 	registryKey = "schema.registry.url"
+
+	brokersVariable, registryVariable, configVariable = "PAWL_BROKERS", "PAWL_REGISTRY", "PAWL_COMMAND_CONFIG"
 )
 
 // readOnlyVerbs are the names of the commands that need not announce their profile. Every other command does.
@@ -43,21 +46,19 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 		a.brokers, a.config, a.timeout = p.brokers, p.config, p.timeout
 		return nil
 	}
-	file := cmp.Or(a.configFile, a.Getenv("PAWL_COMMAND_CONFIG"))
-	if a.config, err = loadClientConfig(file, a.properties); err != nil {
+	if a.config, err = loadClientConfig(cmp.Or(a.configFile, a.Getenv(configVariable)), a.properties); err != nil {
 		return err
 	}
-	if a.needsDefaultBrokers(cmd) {
-		if err := a.config.checkNoOtherCluster(); err != nil {
-			return err
-		}
+	named, err := a.namedBrokers(cmd)
+	if err != nil {
+		return err
 	}
-	name, err := a.selectProfile(cmd)
+	name, err := a.selectProfile(cmd, named)
 	if err == nil && name != profile.None {
 		err = a.applyProfile(cmd, name)
 	}
 	a.warnOfIgnoredKeys(a.config)
-	a.brokers = a.seeds()
+	a.brokers = strings.Split(cmp.Or(named, strings.Join(a.config.bootstrapServers(), ","), defaultBroker), ",")
 	mayBeAddress := func(s string) bool { return !strings.ContainsAny(s, "@;=") }
 	if !slices.ContainsFunc(a.brokers, mayBeAddress) { // a later error would quote the secret
 		return Usage("the brokers must be given as host:port; put a user, a password or a connection string in sasl.username and sasl.password")
@@ -72,15 +73,27 @@ func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// needsDefaultBrokers reports whether the command would use the brokers of the default address or the default profile.
-func (a *App) needsDefaultBrokers(cmd *cobra.Command) bool {
-	// A file's addresses override those of a profile, also if they conflict.
-	isInProfile := a.profileFlag != "" && a.profileFlag != profile.None && a.config[conflictingServersKey] == ""
-	isNamed := len(a.brokers) > 0 || a.Getenv("PAWL_BROKERS") != "" || len(a.config.bootstrapServers()) > 0 || isInProfile
-	if isSchemaCommand(cmd) {
-		isNamed = isNamed || cmd.Flags().Changed("registry") || a.Getenv("PAWL_REGISTRY")+a.config[registryKey] != ""
+// hasVariable reports whether an environment variable is set, even to the empty string.
+func (a *App) hasVariable(name string) bool {
+	value, isSet := os.LookupEnv(name)
+	return a.Getenv(name) != "" || isSet && value == ""
+}
+
+// namedBrokers returns the list in --brokers, PAWL_BROKERS or bootstrap.servers, or "" if none of them is present.
+func (a *App) namedBrokers(cmd *cobra.Command) (string, error) {
+	list, problem := strings.Join(a.config.bootstrapServers(), ","), serversKey+" is empty, or differs from metadata.broker.list"
+	switch _, isInConfig := a.config[serversKey]; {
+	case cmd.Flags().Changed("brokers"):
+		list, problem = strings.Join(a.brokers, ","), "--brokers has an empty address"
+	case a.hasVariable(brokersVariable):
+		list, problem = a.Getenv(brokersVariable), brokersVariable+" has an empty address"
+	case !isInConfig:
+		return "", nil
 	}
-	return !isNamed && cmd.Annotations[profile.OnlyByFlag] == ""
+	if slices.Contains(strings.Split(strings.ReplaceAll(list, " ", ""), ","), "") {
+		return "", Usage("%s: want host:port,...", problem)
+	}
+	return list, nil
 }
 
 func isSchemaCommand(cmd *cobra.Command) bool {
@@ -89,7 +102,10 @@ func isSchemaCommand(cmd *cobra.Command) bool {
 
 // selectProfile returns the name of the profile that applies, or profile.None. Brokers that are named in another way
 // may be another cluster, so they get a profile's credentials only if the command line names both.
-func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
+//
+// A client file may be meant for a cluster that it names with a misspelled or foreign key. Beside one, neither the
+// current profile nor the default address applies.
+func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, error) {
 	byFlag := cmd.Flags().Changed("profile")
 	name := a.profileFlag
 	switch {
@@ -101,9 +117,18 @@ func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
 	default:
 		name = profile.Default(a.Getenv)
 	}
-	override := cmp.Or(a.Getenv("PAWL_BROKERS"), a.config[serversKey])
+	hasFile := a.configFile != "" || a.hasVariable(configVariable)
+	isChosen := name != profile.None && (byFlag || a.Getenv(profile.Variable) != "")
+	if hasFile && !isChosen && namedBrokers == "" {
+		namesRegistry := cmd.Flags().Changed("registry") || a.Getenv(registryVariable)+a.config[registryKey] != ""
+		if isSchemaCommand(cmd) && namesRegistry {
+			return profile.None, nil
+		}
+		return "", Usage("the client file of --command-config or %s names no cluster: add %s to it, or give --brokers or --profile", configVariable, serversKey)
+	}
+	override := namedBrokers
 	if isSchemaCommand(cmd) && !cmd.Flags().Changed("registry") {
-		override = cmp.Or(a.Getenv("PAWL_REGISTRY"), override)
+		override = cmp.Or(a.Getenv(registryVariable), override)
 	}
 	if override == "" || name == profile.None {
 		return name, nil
@@ -117,7 +142,7 @@ func (a *App) selectProfile(cmd *cobra.Command) (string, error) {
 				"remove one of them", name, override)
 		}
 	}
-	if byFlag || a.Getenv(profile.Variable) != "" || !isReadOnly(cmd) {
+	if isChosen || !isReadOnly(cmd) {
 		a.printNote(fmt.Sprintf("using %s, which overrides profile %s", override, name))
 	}
 	return profile.None, nil
@@ -137,7 +162,7 @@ func (a *App) applyProfile(cmd *cobra.Command, name string) error {
 	}
 	if a.configFile != "" {
 		maps.DeleteFunc(config, func(key, _ string) bool { return key != serversKey && key != registryKey })
-	} else if a.Getenv("PAWL_COMMAND_CONFIG") != "" { // its login may be for another cluster
+	} else if a.Getenv(configVariable) != "" { // its login may be for another cluster
 		a.printNote("ignoring PAWL_COMMAND_CONFIG beside profile " + name + "; to use both, give the file with --command-config")
 		if a.config, err = loadClientConfig("", a.properties); err != nil {
 			return err
@@ -159,7 +184,7 @@ func (a *App) withholdRegistryLogin(cmd *cobra.Command, name string, saved clien
 		return
 	}
 	property := a.config[registryKey]
-	address := cmp.Or(flag.Value.String(), a.Getenv("PAWL_REGISTRY"), property)
+	address := cmp.Or(flag.Value.String(), a.Getenv(registryVariable), property)
 	// The registry's client sends credentials only to the servers in the property.
 	isConfined := saved[registryKey] != "" && cmp.Or(property, saved[registryKey]) == saved[registryKey]
 	isExplicit := cmd.Flags().Changed("profile") && (flag.Changed || property != "")

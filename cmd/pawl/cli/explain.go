@@ -83,7 +83,7 @@ func (a *App) explainFirstRequest(addrs string, err error) error {
 	}
 	advice := "it may have reached a connection limit such as max.connections, which its log would show; " +
 		"if it requires TLS or SASL, give matching settings with --command-config or -X"
-	if a.configFile == "" && a.profileInUse == "" && a.Getenv("PAWL_COMMAND_CONFIG") != "" {
+	if a.configFile == "" && a.profileInUse == "" && a.Getenv(configVariable) != "" {
 		advice += "; if it requires neither, unset PAWL_COMMAND_CONFIG"
 	}
 	return fmt.Errorf("%s closed the connection (%w): %s", addrs, err, advice)

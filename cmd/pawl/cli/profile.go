@@ -23,7 +23,7 @@ which defaults to ~/.config, or to %APPDATA% on Windows.
 
 A command uses --profile, PAWL_PROFILE or the current profile, in that order; the name none selects no profile.
 -X overrides single properties, and --command-config replaces all but the addresses. PAWL_COMMAND_CONFIG is ignored
-beside a profile.
+beside --profile or PAWL_PROFILE. The current profile does not apply to a command that has either client file.
 If --brokers, PAWL_BROKERS or bootstrap.servers names the brokers, no profile applies; PAWL_REGISTRY does the same for
 pawl schema. A command that changes the cluster then rejects --profile. To send a profile's credentials to other
 addresses, give both --profile and --brokers, or --profile and --registry.`,
@@ -71,8 +71,8 @@ func profileCreate(a *App) *cobra.Command {
 			}
 			a.warnOfIgnoredKeys(config)
 			maps.DeleteFunc(config, func(key, _ string) bool { return !isClientProperty(key) })
-			if config["sasl.username"] != "" && config["sasl.password"] != "" {
-				delete(config, "sasl.jaas.config") // it is overridden, and may have another user's password
+			if config[userKey] != "" && config[passwordKey] != "" {
+				config.removeJAASLogin(config[userKey]) // it may have another user's password
 			}
 			if len(a.brokers) > 0 {
 				config[serversKey] = strings.Join(a.brokers, ",")
@@ -150,13 +150,10 @@ func listProfiles(a *App) error {
 }
 
 func noteOverrides(a *App) {
-	for _, name := range []string{profile.Variable, "PAWL_BROKERS", "PAWL_REGISTRY"} {
+	for _, name := range []string{profile.Variable, brokersVariable, registryVariable, configVariable} {
 		if a.Getenv(name) != "" {
 			a.printNote(name + " is set, and overrides the current profile")
 		}
-	}
-	if a.Getenv("PAWL_COMMAND_CONFIG") != "" {
-		a.printNote("PAWL_COMMAND_CONFIG is set: it overrides a profile if it has bootstrap.servers, and is otherwise ignored beside one")
 	}
 }
 

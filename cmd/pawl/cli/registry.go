@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"strings"
 
@@ -12,9 +11,12 @@ import (
 // Registry returns a client of the cluster's schema registry, for a command with ClientFlags. addresses is the
 // value of --registry. The caller closes the client.
 func (a *App) Registry(addresses string) (*registryclient.Client, error) {
-	return a.newRegistryClient(registryclient.Config{
-		Addresses: cmp.Or(addresses, a.Getenv("PAWL_REGISTRY")), Properties: a.config.resolved(), Brokers: a.brokers,
-	})
+	if addresses == "" && a.hasVariable(registryVariable) {
+		if addresses = a.Getenv(registryVariable); addresses == "" {
+			return nil, Usage("%s is empty: want URL,...", registryVariable)
+		}
+	}
+	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: a.config.resolved(), Brokers: a.brokers})
 }
 
 // SourceRegistry returns a client of another registry. It gets nothing of the command's client properties:
@@ -28,7 +30,7 @@ func (a *App) SourceRegistry(addresses, file string, overrides []string) (*regis
 }
 
 func (a *App) newRegistryClient(cfg registryclient.Config) (*registryclient.Client, error) {
-	cfg.Timeout, cfg.OtherPassword = a.timeout.Duration, cfg.Properties[verbatimPasswordKey]
+	cfg.Timeout = a.timeout.Duration
 	client, err := registryclient.New(cfg)
 	// As for the brokers, an unusable key store or trust store is a failure and not a usage error.
 	keyErr, isKeyErr := errors.AsType[*security.KeyError](err)

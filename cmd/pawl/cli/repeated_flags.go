@@ -1,24 +1,29 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
-// targetFlags are the flags that name a file, a location or what a command acts on. As with any flag the last value
+// locationFlags are the flags that name a file or an address. An empty value, as from an unset variable of a script,
+// must not select the default.
+var locationFlags = strings.Fields("file config command-config from-config history junit out data-dir dir from to registry")
+
+// targetFlags are the flags that name a location or what a command acts on. As with any flag the last value
 // wins, so that a script can override its own defaults, but the user may have meant a list.
-var targetFlags = []string{
-	"file", "config", "command-config", "from-config", "history", "recheck", "junit", "out", "record", "profile",
-	"data-dir", "dir", "from", "to", "as", "prefix", "input", "output",
+var targetFlags = slices.Concat(locationFlags, []string{
+	"recheck", "record", "profile", "as", "prefix", "input", "output",
 	"topic", "partition", "before", "start-offset", "group", "node", "replica", "rule",
 	"id", "guid", "version", "cluster-id", "user", "client-id", "ip", "principal", "mechanism",
-}
+})
 
-// onceValue warns of a second value that differs from the first.
+// onceValue rejects an empty location, and warns of a second value that differs from the first.
 type onceValue struct {
 	pflag.Value
 	name     string
@@ -27,6 +32,9 @@ type onceValue struct {
 }
 
 func (v *onceValue) Set(text string) error {
+	if text == "" && slices.Contains(locationFlags, v.name) {
+		return errors.New("the value is empty")
+	}
 	first := v.String()
 	if err := v.Value.Set(text); err != nil {
 		return err

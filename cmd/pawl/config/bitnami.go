@@ -180,6 +180,9 @@ func readVariableFiles(variables map[string]string) error {
 				return fmt.Errorf("%s%s_FILE: %w: want a readable file: %w", environmentSource, name, ErrValue, errors.Unwrap(err))
 			}
 			variables[name] = strings.TrimRight(string(content), "\r\n")
+			if strings.HasSuffix(name, "_PASSWORD") { // a list may have several lines
+				variables[name] = textfile.FirstLine(variables[name])
+			}
 			delete(variables, name+"_FILE")
 		}
 	}

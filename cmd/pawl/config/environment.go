@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 // This file reads settings from environment variables. It follows the conventions of Apache Kafka's container image,
@@ -136,7 +137,7 @@ func (s *setting) applyImageConventions(name string) error {
 			if err != nil { // without the path, which may be a password given by mistake
 				return fmt.Errorf("%s: %w: want a readable file in %s: %w", s.source, ErrValue, secretsDir, errors.Unwrap(err))
 			}
-			s.value = strings.TrimRight(string(password), "\r\n")
+			s.value = textfile.FirstLine(string(password))
 		}
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/broker/security"
 )
 
 // This file resolves references to Kafka's config providers (KIP-421), such as ${env:NAME}. Only the loader does
@@ -77,7 +79,7 @@ func (p providers) resolve(s setting) (setting, error) {
 		if err != nil && failure == nil {
 			failure = fmt.Errorf("%s: %w: %s: config provider %s: %w", s.source, ErrValue, s.key, name, err)
 		}
-		return value
+		return security.FileValue(s.key, value)
 	})
 	if value != s.value {
 		s.value = strings.TrimSpace(value)

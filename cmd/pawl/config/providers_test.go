@@ -23,6 +23,7 @@ func enterProvidedFiles(t *testing.T) {
 	for path, content := range map[string]string{
 		"secrets/node.properties": "zone=old\nzone = b\npassword=hunter2",
 		"secrets/zone":            "c\n",
+		"secrets/lines":           "first\r\nsecond\r\n",
 		"secrets/malformed":       `zone=\uhunter2`,
 		"secrets/large":           strings.Repeat("x", maxProvidedBytes+1),
 		"secrets-2/zone":          "hunter2",
@@ -51,6 +52,21 @@ func TestProvidersResolveReferences(t *testing.T) {
 			t.Errorf("%s: %v", value, err)
 		} else if s.Rack != want {
 			t.Errorf("%s is %q, want %q", value, s.Rack, want)
+		}
+	}
+}
+
+func TestProvidedPasswordIsTheFirstLine(t *testing.T) {
+	enterProvidedFiles(t)
+	p := providers{declared: []string{"dir"}, loader: &loader{values: map[string]setting{"config.providers.dir.class": {value: providerPackage + "DirectoryConfigProvider"}}}}
+	for _, c := range []struct{ key, value, want string }{
+		{"ssl.keystore.password", "${dir:secrets:lines}", "first"},
+		{"broker.rack", "${dir:secrets:zone}-1", "c-1"},
+		{"ssl.keystore.key", "${dir:secrets:lines}", "first\nsecond"},
+		{"delegation.token.secret.key", "${dir:secrets:lines}", "first\nsecond"}, // openssl rand -base64 wraps its lines
+	} {
+		if got, err := p.resolve(setting{key: c.key, value: c.value}); err != nil || got.value != c.want {
+			t.Errorf("%s=%s is %q, %v; want %q", c.key, c.value, got.value, err, c.want)
 		}
 	}
 }

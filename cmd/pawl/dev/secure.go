@@ -119,7 +119,7 @@ func loadPassword(file string) (string, error) {
 	if err == nil {
 		text, err = textfile.Normalize(text)
 	}
-	return strings.TrimSpace(string(text)), err
+	return strings.TrimSpace(textfile.FirstLine(string(text))), err
 }
 
 // awaitLogin waits until admin can log in at each address. A new cluster creates the user

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const (
@@ -104,7 +105,7 @@ func parseUser(mechanism metadata.SCRAMMechanism, text string, random io.Reader)
 		case "name":
 			name = value
 		case "password":
-			password = value
+			password = textfile.FirstLine(value) // a variable or a config provider may have inserted a file
 		case "iterations":
 			iterations, err = strconv.ParseInt(value, 10, 32)
 		case "salt":

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
+	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
 )
@@ -40,7 +43,10 @@ func (s *step) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkRollout(ctx, cfg, pods); err != nil {
+	if err = s.checkAdminPassword(ctx); err == nil {
+		err = s.checkRollout(ctx, cfg, pods)
+	}
+	if err != nil {
 		return fmt.Errorf("%w; to accept the risk instead, roll back with --no-hooks, or upgrade with --set forceRevision=N, "+
 			"where N is the last revision in helm history plus 1, or 1 for a tool that uses helm template", err)
 	}
@@ -61,6 +67,26 @@ func (s *step) checkReferences() error {
 		}
 	}
 	return nil
+}
+
+// checkAdminPassword rejects a change after which the pods' commands could not log in. Images up to 0.10.0 created
+// admin with the whole Secret as the password, and commands send only its first line.
+func (s *step) checkAdminPassword(ctx context.Context) error {
+	secret := s.app.Getenv("ADMIN_PASSWORD")
+	if s.Force || secret == textfile.FirstLine(secret) {
+		return nil
+	}
+	logsIn := func(flags ...string) bool {
+		app := cli.New(s.app.In, io.Discard, io.Discard, s.app.Getenv)
+		return app.Execute(ctx, s.newRoot(app), append([]string{"cluster", "nodes"}, flags...)) == cli.ExitOK
+	}
+	// If both fail, the cluster is down, and this change may be the correction.
+	if logsIn() || !logsIn("-X", "sasl.password="+secret) {
+		return nil
+	}
+	return fmt.Errorf("the password of admin includes the newline of Secret %[1]s, which the new pods would not send; first reset it with: "+
+		"kubectl get secret -n %[2]s %[1]s -o jsonpath='{.data.password}' | base64 -d | kubectl exec -i -n %[2]s %[3]s-0 -- pawl user update admin",
+		s.AdminSecret, s.app.Getenv("NAMESPACE"), s.Name)
 }
 
 func loadConfig() (standalone.Config, error) {

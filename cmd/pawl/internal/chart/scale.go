@@ -31,7 +31,7 @@ func (s *step) nodes(ctx context.Context) (nodes []node, err error) {
 	var plan wire.BalancePlan
 	if err := cmp.Or(query("cluster nodes", &nodes), query("cluster rebalance --status", &plan)); err != nil {
 		if s.AdminSecret != "" {
-			err = fmt.Errorf("%w; if the login was rejected, put the current password of admin in Secret %s, without a final newline", err, s.AdminSecret)
+			err = fmt.Errorf("%w; if the login was rejected, put the current password of admin in Secret %s", err, s.AdminSecret)
 		}
 		return nil, err
 	}

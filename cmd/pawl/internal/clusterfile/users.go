@@ -13,13 +13,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
 const (
@@ -55,8 +56,8 @@ func (s spec) readPasswords(dir string, getenv func(string) string) (err error) 
 		if err != nil {
 			return fmt.Errorf("line %d: the password file of user %s: %w", u.line, name, err)
 		}
-		if u.password = strings.TrimRight(u.password, "\r\n"); u.password == "" || strings.Contains(u.password, "\n") {
-			return fmt.Errorf("line %d: the password of user %s is unset, empty or has several lines: check its variable or file", u.line, name)
+		if u.password = textfile.FirstLine(u.password); u.password == "" {
+			return fmt.Errorf("line %d: the password of user %s is unset or empty: check its variable or file", u.line, name)
 		}
 		s.users[name] = u
 	}

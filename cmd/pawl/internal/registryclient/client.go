@@ -48,8 +48,6 @@ type server struct {
 	url   *url.URL
 	http  *http.Client
 	login login // nil if no credentials were given for this address
-	// otherLogin has Config.OtherPassword, or is nil.
-	otherLogin login
 }
 
 func newServer(u *url.URL, tlsConfig *tls.Config, login login) server {
@@ -171,9 +169,6 @@ func (s server) send(ctx context.Context, method, path string, body []byte, resu
 		return err
 	case len(text) > maxResponseBytes:
 		return &Error{text: fmt.Sprintf("a response is larger than %d MiB", maxResponseBytes>>20)}
-	case resp.StatusCode == http.StatusUnauthorized && s.otherLogin != nil:
-		s.login, s.otherLogin = s.otherLogin, nil
-		return s.send(ctx, method, path, body, result)
 	case resp.StatusCode/100 != 2:
 		return responseError(resp.StatusCode, text)
 	case result == nil:

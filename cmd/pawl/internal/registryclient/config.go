@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"net/url"
@@ -42,8 +41,6 @@ type Config struct {
 	// registry of pawl dev. One without a scheme uses TLS if security.protocol does.
 	Addresses  string
 	Properties security.Properties
-	// OtherPassword, if set, replaces sasl.password in a second attempt after a server has rejected the login.
-	OtherPassword string
 	// Brokers are the bootstrap brokers, to which the SASL credentials of Properties belong.
 	Brokers []string
 	// Timeout bounds each request with its retries.
@@ -56,7 +53,7 @@ type Config struct {
 // New returns a client, which has not connected yet. Errors never quote a secret.
 func New(cfg Config) (*Client, error) {
 	addresses := cmp.Or(cfg.Addresses, cfg.Properties[urlKey])
-	if addresses == "" {
+	if _, hasKey := cfg.Properties[urlKey]; addresses == "" && !hasKey {
 		// Default to the local registry only if the brokers are local too: its schema ids mean nothing in another
 		// cluster.
 		if slices.ContainsFunc(cfg.Brokers, func(broker string) bool { return !isLoopback(hostOf(broker)) }) {
@@ -80,14 +77,7 @@ func New(cfg Config) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		s := newServer(u, tlsConfig, login)
-		if usesSASL := cfg.inheritsSASL() || !cfg.hasRegistryCredentials(); usesSASL && cfg.OtherPassword != "" {
-			other := cfg
-			other.Properties = maps.Clone(cfg.Properties)
-			other.Properties["sasl.password"] = cfg.OtherPassword
-			s.otherLogin, _ = other.loginFor(u) // the same checks have passed above
-		}
-		c.servers = append(c.servers, s)
+		c.servers = append(c.servers, newServer(u, tlsConfig, login))
 	}
 	return c, nil
 }
