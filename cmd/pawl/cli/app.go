@@ -20,7 +20,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
 )
 
 // Exit codes of every command.
@@ -105,7 +105,7 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	a.args, a.rewriteAdvice = args, nil
 	stderr := a.Err // resolveConnection may wrap it
 	a.warnOfRepeatedTargets(root)
-	units.AcceptDays(root)
+	unitflag.AcceptDays(root)
 	cmd, err := root.ExecuteContextC(ctx)
 	a.Err = stderr
 	if a.dialer != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 
@@ -90,7 +90,7 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 	flags.IntVar(&f.Partitions, "partitions", 1, "partition count of the topic")
 	flags.IntVar(&f.Replication, "replication", 1, "replication factor of the topic")
 	flags.IntVar(&f.RecordSize, "record-size", 100, "size of each record's value, in bytes")
-	units.AcceptSize(flags.Lookup("record-size"))
+	unitflag.AcceptSize(flags.Lookup("record-size"))
 	flags.Int64Var(&f.Count, "records", 0, "number of records (default run for --duration)")
 	flags.DurationVar(&f.Duration, "duration", 5*time.Second, "measurement time")
 	flags.DurationVar(&f.Warmup, "warmup", time.Second, "warm-up time; ignored with --records")

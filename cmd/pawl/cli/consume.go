@@ -22,8 +22,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // This file implements `pawl consume`. consumeTopic validates the flags and creates the client, resolveRange

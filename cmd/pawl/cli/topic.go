@@ -23,9 +23,9 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // This file implements `pawl topic`.

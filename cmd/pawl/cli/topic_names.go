@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // topicNames rejects the whole command if one of several names is invalid, or is more likely a part of a flag whose

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // measureTimeout limits the wait for numbers that the user has not asked for with --wide.

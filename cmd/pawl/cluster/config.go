@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // configScope is the id of the node whose settings a command addresses, or wholeCluster.

@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // The text output has at most this many causes and rows for the partitions of one kind of problem.

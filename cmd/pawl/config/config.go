@@ -27,8 +27,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/security"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/httpconfig"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 var (

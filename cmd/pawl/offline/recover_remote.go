@@ -15,10 +15,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 func recoverRemote(a *cli.App) *cobra.Command {

@@ -48,7 +48,7 @@ var exemptPackages = []string{
 	"broker/internal/httpproxy", "broker/internal/registry/registryhttp", "broker/internal/registry/schemas", "broker/internal/web",
 	"broker/internal/monitoring/history", "broker/internal/scripttest", "broker/security",
 	"internal/descriptors", "internal/journaldir/osmount", "internal/kclient/franz", "internal/longtest", "internal/statetest",
-	"internal/memory", "internal/remedy", "broker/internal/handshakes",
+	"internal/memory", "internal/remedy", "internal/units", "broker/internal/handshakes",
 	"internal/samefile", "internal/ports", "internal/process", "internal/procstat", "internal/rudehttp", "internal/registry/schema",
 	"internal/objstore/azure", "internal/objstore/backend", "internal/objstore/internal/transfer",
 	"sim/cli", "sim/mutate", "sim/playground", "sim/zoo",

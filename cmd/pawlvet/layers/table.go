@@ -44,7 +44,7 @@ var layers = []layer{
 	{hostLayer, `broker/host/... broker/peer/... broker/security/... broker/standalone/... broker/tcp/... internal/descriptors
 		broker/internal/handshakes broker/internal/socket internal/journaldir/osmount
 		internal/kclient/franz internal/longtest internal/objstore/azure internal/objstore/backend/... internal/objstore/internal/transfer
-		internal/ports internal/process internal/procstat internal/rudehttp internal/statetest
+		internal/ports internal/process internal/procstat internal/rudehttp internal/statetest internal/units
 		maelstrom/... workloads/kafkaclient workloads/load/...`},
 	{"HTTP servers", `broker/admin/... broker/internal/httpproxy/... broker/internal/registry/registryhttp
 		broker/internal/registry/schemas broker/internal/web/...`},

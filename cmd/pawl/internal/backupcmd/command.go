@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
 	"github.com/pawlbroker/pawl/internal/objstore"
 )
@@ -56,7 +56,7 @@ func newOperation(a *cli.App, cmd *cobra.Command, urlFlag string) *operation {
 
 func (o *operation) addRateFlag(cmd *cobra.Command) {
 	cmd.Flags().Int64Var(&o.bytesPerSecond, "rate", 0, "limit in bytes of records per second (default none)")
-	units.AcceptSize(cmd.Flags().Lookup("rate"))
+	unitflag.AcceptSize(cmd.Flags().Lookup("rate"))
 }
 
 // rejectClusterFlags is the check of the arguments of a command that contacts no cluster.

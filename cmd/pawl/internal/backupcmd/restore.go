@@ -14,8 +14,8 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // restorer is `pawl backup restore`.

@@ -23,10 +23,10 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 var errNoEnd = errors.New(`the file may be truncated: to prune or to delete records, its last line must be "end: true"`)

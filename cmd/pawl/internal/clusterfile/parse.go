@@ -17,8 +17,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/units"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 const maxFileBytes = 16 << 20

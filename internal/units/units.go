@@ -1,5 +1,5 @@
 // Package units reads and writes durations and sizes such as 7d and 10GiB. Brokers accept only numbers, as Kafka
-// does, so commands convert a value before they send it.
+// does, so the commands and the console convert a value before they send it.
 package units
 
 import (
@@ -77,6 +77,9 @@ func (d *dimension) parse(text string, base unit) (int64, error) {
 }
 
 var errTooLarge = errors.New("the value is too large")
+
+// ParseSize converts a text such as 1.5GiB to bytes.
+func ParseSize(text string) (int64, error) { return sizes.parse(text, unit{"bytes", 1}) }
 
 // ParseDuration accepts days, and all that time.ParseDuration does.
 func ParseDuration(text string) (time.Duration, error) {

@@ -1,10 +1,13 @@
-package units
+// Package unitflag lets flags take the sizes and durations of package units.
+package unitflag
 
 import (
 	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // flagValue converts a text that the flag's own type rejects.
@@ -26,16 +29,16 @@ func (v flagValue) Set(text string) error {
 
 // AcceptSize lets an integer flag take a size.
 func AcceptSize(f *pflag.Flag) {
-	f.Value = flagValue{f.Value, func(text string) (any, error) { return sizes.parse(text, unit{"bytes", 1}) }}
+	f.Value = flagValue{f.Value, func(text string) (any, error) { return units.ParseSize(text) }}
 }
 
-// AcceptDays lets the duration flags of cmd and its subcommands take what ParseDuration does.
+// AcceptDays lets the duration flags of cmd and its subcommands take what units.ParseDuration does.
 func AcceptDays(cmd *cobra.Command) {
 	extend := func(f *pflag.Flag) {
 		if f.Value.Type() != "duration" {
 			return
 		}
-		f.Value = flagValue{f.Value, func(text string) (any, error) { return ParseDuration(text) }}
+		f.Value = flagValue{f.Value, func(text string) (any, error) { return units.ParseDuration(text) }}
 		if f.DefValue == "0s" {
 			f.DefValue = "0" // which the help omits for any type
 		}
