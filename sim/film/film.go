@@ -195,6 +195,8 @@ type Fault struct {
 	Until clock.Instant `json:"until,omitempty"` // 0 for an instantaneous fault
 	Hosts []int         `json:"hosts,omitempty"`
 	Text  string        `json:"text,omitempty"`
+	// CutOff has the nodes that a network partition separates from the rest. Hosts then has both ends of its links.
+	CutOff []int `json:"cutOff,omitempty"`
 }
 
 // Operation is a client operation and its result.

@@ -344,6 +344,14 @@ func (c *Recorder) AddFaultHosts(hosts ...int) {
 	f.Hosts = slices.Compact(sorted)
 }
 
+// AddFaultCutOff adds a node to those that the latest fault separates from the rest.
+func (c *Recorder) AddFaultCutOff(node int) {
+	if c != nil {
+		f := &c.film.Faults[len(c.film.Faults)-1]
+		f.CutOff = append(f.CutOff, node)
+	}
+}
+
 // SetFaultEnd sets the end time of the latest fault.
 func (c *Recorder) SetFaultEnd(until clock.Instant) {
 	if c != nil {

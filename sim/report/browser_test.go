@@ -47,6 +47,8 @@ func TestReportsInABrowser(t *testing.T) {
 	}
 	write("readme.html", "--size", "full", "--seed", "7", "--nodes", "3")
 	write("seven.html", "--size", "full", "--seed", "2", "--nodes", "7", "--duration", "3s")
+	write("isolate.html", "--seed", "7", "--nodes", "5", "--faults", "kill,pause,isolate", "--force-faults", "--duration", "10s",
+		"--set", "every_ms.isolate=200")
 	write("scenario.html", "--scenario", "../../docs/simulation/scenarios/zone-outage.yaml")
 	incidents := []string{
 		"incidents", "--scenario", "../../docs/simulation/scenarios/zone-outage.yaml", "--out", filepath.Join(dir, "incidents.html"),

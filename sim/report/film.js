@@ -12,7 +12,7 @@
 //     disks:      [{node, at, durable, pending}],
 //     jobs:       [{node, at, shown, until, kind, partitions, text, bytes, error, cause}],
 //     messages:   [{from, to, at, until, fate, kind, answers, partitions, text, bytes, cause}],
-//     faults:     [{name, n, at, until, hosts, text}],
+//     faults:     [{name, n, at, until, hosts, text, cutOff}],
 //     operations: [{host, client, kind, partition, at, until, outcome, text, messages, order, place, point}],
 //     lines:      [{host, at, level, text}],
 //     again:      [["messages", 12, {until: 5, fate: "lost"}]],

@@ -17,14 +17,24 @@ function pack(things, lasts, rows) {
   }
 }
 
-// FaultLane has the occurrences of one kind of fault.
+// targets returns the hosts that a fault is about. For a network partition those are the nodes that it cuts off.
+const targets = (fault) => fault.cutOff ?? fault.hosts ?? [];
+
+// FaultLane has the occurrences of one kind of fault. Those that overlap get rows of their own.
 class FaultLane {
+  static ROW = 14;
+
   constructor(name) {
     this.name = name;
+    this.lasts = [];
+    this.packed = 0;
   }
 
-  measure() {
-    this.height = 14;
+  measure(picture) {
+    const all = picture.film.faults.all;
+    pack(all.slice(this.packed).filter((fault) => fault.name === this.name), this.lasts, 16);
+    this.packed = all.length;
+    this.height = Math.max(1, this.lasts.length) * FaultLane.ROW;
   }
 
   draw(f) {
@@ -34,9 +44,10 @@ class FaultLane {
       const x = Math.max(f.x(fault.at), f.left);
       const width = Math.max(3, Math.min(f.x(fault.until), f.right) - x);
       const colour = this.name === HEAL_PERIOD ? f.colours.line : f.colours.fault;
-      f.fill(f.picture.chosen === fault ? f.colours.pending : colour, 1, x, this.y + 1, width, 12);
-      const nodes = (fault.hosts ?? []).filter((host) => host < f.film.nodes).map((host) => f.film.hosts[host]);
-      f.text(nodes.join(" "), x + 3, this.y + 11, width - 4, f.colours.ink, { size: 10 });
+      const y = this.y + fault.row * FaultLane.ROW;
+      f.fill(f.picture.chosen === fault ? f.colours.pending : colour, 1, x, y + 1, width, 12);
+      const nodes = targets(fault).filter((host) => host < f.film.nodes).map((host) => f.film.hosts[host]);
+      f.text(nodes.join(" "), x + 3, y + 11, width - 4, f.colours.ink, { size: 10 });
     });
   }
 
@@ -44,10 +55,11 @@ class FaultLane {
     return [this.name === HEAL_PERIOD ? "heal period" : this.name, ""];
   }
 
-  hit(f, x) {
+  hit(f, x, y) {
+    const row = Math.floor((y - this.y) / FaultLane.ROW);
     let found;
     f.film.faults.visible(f.time(x - 5), f.time(x + 2), (fault) => {
-      if (fault.name === this.name) found = fault;
+      if (fault.name === this.name && fault.row === row) found = fault;
     });
     return found;
   }

@@ -71,7 +71,7 @@ function overviewHeader({ failed, headline, summary, facts, settings, neutral, t
 const LEGEND = [
   {
     title: "Faults and leader",
-    text: "Each kind of injected fault has a lane. The leader lane follows the partition that is selected above the timeline.",
+    text: "Each kind of injected fault has a lane, with rows for those that overlap. A network partition names the nodes that it cuts off. The leader lane follows the partition that is selected above the timeline.",
     keys: [["fault", "", "a fault is active, or there is no leader"], ["bad", "", "a violation; nothing else is red"]],
   },
   {

@@ -270,7 +270,7 @@ function words(film, x) {
       rows.push(["duration", lasted], ["action", x.text], ["size", x.bytes && `${x.bytes} bytes`], ["error", x.error]);
       break;
     case "fault":
-      rows.push(["duration", lasted], ["targets", names(x.hosts)], ["action", x.text]);
+      rows.push(["duration", lasted], ["targets", names(targets(x))], ["action", x.text]);
       break;
     case "operation":
       rows.push(["duration", lasted ?? "never completed"], ["outcome", x.outcome], ["operation", x.text], ["linearization", place(x)]);

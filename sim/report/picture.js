@@ -144,7 +144,7 @@ class Picture {
     f.film.faults.visible(f.from, f.until, (fault) => {
       const x = f.x(fault.at);
       for (const lane of this.lanes) {
-        if (lane.thick && fault.hosts?.includes(lane.host)) f.fill(f.colours.struck, 1, x, lane.y, Math.max(2, f.x(fault.until) - x), lane.height);
+        if (lane.thick && targets(fault).includes(lane.host)) f.fill(f.colours.struck, 1, x, lane.y, Math.max(2, f.x(fault.until) - x), lane.height);
       }
     });
   }

@@ -13,7 +13,7 @@ import (
 
 // table returns the steps, each with the partition's metadata and the state of its replicas afterwards.
 func (s *story) table() *statetable.Table {
-	t := &statetable.Table{Title: "Steps of " + s.name + " that led to the failure", When: "time (s)", Columns: []string{"metadata"}}
+	t := &statetable.Table{Title: "Steps of " + s.name + " that led to the failure" + s.selection(), When: "time (s)", Columns: []string{"metadata"}}
 	t.Legend = "Each row shows the state after its step; less important steps are left out. "
 	if s.partition == metadataLog {
 		t.Legend += "A node's cell has its Raft role, term and vote, and the indexes of its last entry and its last applied entry."

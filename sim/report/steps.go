@@ -48,6 +48,7 @@ type story struct {
 	nodes     []int            // those that have had a replica
 	record    followedRecord
 	steps     []step
+	omitted   int // the less important steps, which steps lacks
 	diagnosis diagnosis
 }
 
@@ -115,12 +116,14 @@ func (s *story) keepHeaviest() {
 			joined = append(joined, next)
 		}
 	}
+	total := len(joined)
 	slices.Reverse(joined)
 	slices.SortStableFunc(joined, func(a, b step) int { return cmp.Compare(b.weight, a.weight) })
 	if i := slices.IndexFunc(joined, func(j step) bool { return j.weight == routine }); i >= 0 {
 		joined = joined[:min(len(joined), i+maxRoutine)]
 	}
 	s.steps = joined[:min(len(joined), maxSteps-1)]
+	s.omitted = total - len(s.steps)
 	slices.SortStableFunc(s.steps, byTime)
 }
 
@@ -148,15 +151,27 @@ func (s *story) addFaults() {
 		if f.Name == healPeriod || len(f.Hosts) > 0 && !slices.ContainsFunc(f.Hosts, s.involves) {
 			continue
 		}
-		text := strings.TrimSpace(f.Name + " " + s.hostNames(f.Hosts))
-		if len(f.Hosts) > 1 {
-			text = f.Name + ", " + f.Text
-		}
-		if f.Until > f.At {
-			text += fmt.Sprintf(", until %s", shortSeconds(f.Until))
-		}
-		s.add(f.At, turning, statetable.Fault, "fault: %s", text)
+		s.add(f.At, turning, statetable.Fault, "fault: %s", s.describeFault(f))
 	}
+}
+
+func (s *story) describeFault(f film.Fault) string {
+	text := strings.TrimSpace(f.Name + " " + s.hostNames(f.Hosts))
+	if len(f.Hosts) > 1 {
+		text = strings.TrimSpace(f.Name+" "+s.hostNames(f.CutOff)) + ", " + f.Text
+	}
+	if f.Until > f.At {
+		text += fmt.Sprintf(", until %s", shortSeconds(f.Until))
+	}
+	return text
+}
+
+// selection says how many of the steps the story shows, after a space. It is empty if the story shows all.
+func (s *story) selection() string {
+	if s.omitted == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (the %d most relevant of %d steps)", len(s.steps), len(s.steps)+s.omitted)
 }
 
 func (s *story) addProcesses() {

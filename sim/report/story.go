@@ -26,14 +26,21 @@ const maxLinearized = 8
 
 // Story summarizes the timeline of a run. The timeline's verdict is the run's result, and names the most relevant
 // partition. Story lists the steps that matter in the history of that partition. If the clients' history has an
-// anomaly, it also lists the linearization up to it.
+// anomaly, it also lists the linearization up to it. The last chapter lists every injected fault.
 func Story(f *film.Film) []Chapter {
 	s := newStory(f)
-	history := Chapter{Title: "History of " + s.name}
+	history := Chapter{Title: "History of " + s.name + s.selection()}
 	for _, step := range s.steps {
 		history.Lines = append(history.Lines, Line{step.at, step.text})
 	}
-	return slices.DeleteFunc([]Chapter{history, linearization(f)}, func(c Chapter) bool { return len(c.Lines) == 0 })
+	var faults Chapter
+	for _, fault := range f.Faults {
+		if fault.Name != healPeriod {
+			faults.Lines = append(faults.Lines, Line{fault.At, s.describeFault(fault)})
+		}
+	}
+	faults.Title = fmt.Sprintf("All injected faults (%d)", len(faults.Lines))
+	return slices.DeleteFunc([]Chapter{history, linearization(f), faults}, func(c Chapter) bool { return len(c.Lines) == 0 })
 }
 
 // linearization lists the last operations that could be

@@ -105,3 +105,22 @@ func TestReportAgreesWithItsRun(t *testing.T) {
 		}
 	}
 }
+
+func TestAShortenedHistorySaysSoAndEveryFaultIsListed(t *testing.T) {
+	f := lostWrite()
+	f.Faults = nil
+	for i := range 100 {
+		f.Faults = append(f.Faults, film.Fault{Name: "isolate", At: clock.Instant(11e6 + i), Hosts: []int{0, 1}, CutOff: []int{1}, Text: "n1→n2 blocked"})
+	}
+	chapters := Story(f)
+	if got := chapters[0].Title; !strings.Contains(got, "the 25 most relevant of 10") {
+		t.Errorf("the history has the title %q", got)
+	}
+	faults := chapters[len(chapters)-1]
+	if len(faults.Lines) != 100 {
+		t.Errorf("%q has %d lines, want 100", faults.Title, len(faults.Lines))
+	}
+	if got, want := faults.Lines[0].Text, "isolate n2, n1→n2 blocked"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

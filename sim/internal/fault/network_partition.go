@@ -54,6 +54,7 @@ func isolate(f *occurrence) {
 			separate(cluster.ClientHost(i))
 		}
 	}
+	f.cluster.Recorder.AddFaultCutOff(f.target.Index)
 	block(f, duration, links...)
 }
 
@@ -91,6 +92,9 @@ func split(f *occurrence) {
 	for i := range side {
 		if side[i] {
 			separate(simnet.Host(i), true)
+		}
+		if isSmallerSide := side[i] == (2*sideSize <= nodes); isSmallerSide {
+			f.cluster.Recorder.AddFaultCutOff(i)
 		}
 	}
 	if f.rng.IntN(2) == 0 {

@@ -40,7 +40,13 @@ func cutZonePower(f *occurrence) {
 func partitionZone(f *occurrence) {
 	c := f.cluster
 	f.count()
-	block(f, peerFaultDuration(f), crossingLinks(c, func(h simnet.Host) bool { return c.Zone(h) == c.Zone(f.target.Host()) })...)
+	inside := func(h simnet.Host) bool { return c.Zone(h) == c.Zone(f.target.Host()) }
+	for _, m := range c.Machines {
+		if inside(m.Host()) {
+			c.Recorder.AddFaultCutOff(m.Index)
+		}
+	}
+	block(f, peerFaultDuration(f), crossingLinks(c, inside)...)
 }
 
 // Separate blocks the links between the hosts that are inside and the others, until undo is called or the cluster is

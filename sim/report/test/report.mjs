@@ -99,3 +99,16 @@ for (const width of [1280, 390]) {
     await see(page, "kill/zone-a/lasting", ".figures :target");
   });
 }
+
+pageTest("isolations name their nodes, and all faults are listed", "", async (page) => {
+  await page.addInitScript(recordTexts);
+  await page.goto("isolate.html");
+  await see(page, "most relevant of", "h2");
+  const listed = await page.locator("h2:has-text('All injected faults') + ul li").count();
+  await see(page, `under ${listed} injected faults`, ".overview p");
+  const { texts } = await nextFrame(page);
+  assert(!texts.some(({ text }) => text.startsWith("n1 n2 n3")), "an isolation names the other nodes");
+  const [isolate, kill] = ["isolate", "kill"].map((name) => texts.find(({ text }) => text === name));
+  assert(isolate && kill && kill.top - isolate.top > 28, "overlapping isolations share a row");
+  await screenshot(page, "isolate");
+});
