@@ -131,8 +131,10 @@ func (w *World) result() Result {
 		r.Faults["groups held against a replay"] = c.Check.Replayed
 	}
 	if w.load.Started() {
-		w.load.AddCounts(r.Faults)
 		r.Plan.Turns = w.load.Turns()
+	}
+	if w.load.Started() && !c.Config.Measured() {
+		w.load.AddCounts(r.Faults)
 		r.History = w.load.History()
 		r.OK, r.Failed, r.Unknown = r.History.Count()
 	}

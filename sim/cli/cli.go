@@ -58,6 +58,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	)
 
 	nameProgram(root)
+	hideMaintainersCommands(root)
 
 	err := root.Execute()
 	switch {

@@ -21,10 +21,14 @@ import (
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
-// faultsKey is the key of --vary that varies --faults.
-const faultsKey = "faults"
+// The keys of --vary that vary the flags of the same names.
+const (
+	faultsKey   = "faults"
+	workloadKey = "workload"
+)
 
 // sharedRateNote explains why a variant with more kinds of fault has fewer faults of each kind.
 const sharedRateNote = "The faults of a variant share one rate, a fault every 2 s on average, so kill+isolate\n" +
@@ -39,6 +43,7 @@ type compareFlags struct {
 	jobs   int
 	asJSON bool
 	out    string
+	axis   string
 	// faultsGiven says that --faults is not the default.
 	faultsGiven bool
 }
@@ -67,13 +72,14 @@ func compareCommand() *cobra.Command {
 	c.checks.addFlags(cmd)
 	f := cmd.Flags()
 	f.StringArrayVar(&c.builds, "build", nil, "NAME=PATH: a pawlsim binary that gets rows of its own; repeat the flag to compare builds")
-	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, or faults, and its values; "+
-		"+ joins a further setting to a value, or a further fault, which shares the fault rate; "+
-		"repeat the flag to compare all combinations")
+	f.StringArrayVar(&c.vary, "vary", nil, "KEY=A,B,C: a setting of --set, faults or workload, and its values; "+
+		"+ joins a further setting or workload to a value, or a further fault, which shares the fault rate; "+
+		"repeat the flag to compare the values of the last under each combination of the others")
 	f.StringVar(&c.seeds, "seeds", "1-10", "the seeds to run, FROM-TO; at least two")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.BoolVar(&c.asJSON, "json", false, "print one JSON object")
 	f.StringVar(&c.out, "out", "", "write an HTML page with plots to this file")
+	f.StringVar(&c.axis, "axis", "", "a key of --vary to put on the horizontal axis of the plots of --out")
 	// Adapt the help texts and defaults of the shared flags to this command.
 	c.nodes, c.faults = baselineNodes, baselineFaults
 	f.Lookup("nodes").DefValue, f.Lookup("faults").DefValue = fmt.Sprint(c.nodes), c.faults
@@ -81,6 +87,11 @@ func compareCommand() *cobra.Command {
 	f.Lookup("faults").Usage = "faults to inject: all, none, or comma-separated names"
 	f.Lookup("duration").Usage = "simulated time with load and faults; 0 is 20s"
 	f.Lookup("workload").Usage = "groups adds a consumer group in a rolling restart to the producer (appendlog)"
+	for _, spec := range extspec.All() {
+		if spec.Kind == extspec.Workload {
+			f.Lookup("workload").Usage += "; " + spec.Name + " adds that extension"
+		}
+	}
 	f.Lookup("set").Usage = "space-separated name=value pairs that override the baseline; may be repeated"
 	return cmd
 }
@@ -111,9 +122,9 @@ func (c *compareFlags) variants() (keys []string, variants []variant, err error)
 		switch {
 		case len(values) < 2 || slices.Contains(values, "") || len(strings.Fields(text)) != 1:
 			return nil, nil, fmt.Errorf("%w: --vary %q: want KEY=A,B with two or more values", errUsage, text)
-		case key == faultsKey && c.scenario != "":
-			return nil, nil, fmt.Errorf("%w: --vary faults cannot be used with --scenario, whose file determines the events", errUsage)
-		case slices.Contains(keys, key) || isSet || key == faultsKey && c.faultsGiven:
+		case (key == faultsKey || key == workloadKey) && c.scenario != "":
+			return nil, nil, fmt.Errorf("%w: --vary %s cannot be used with --scenario, whose file determines the load and events", errUsage, key)
+		case slices.Contains(keys, key) || isSet || key == faultsKey && c.faultsGiven || key == workloadKey && c.workload != "all":
 			return nil, nil, fmt.Errorf("%w: --vary %s: another flag gives %s too", errUsage, text, key)
 		}
 		keys = append(keys, key)
@@ -125,16 +136,40 @@ func (c *compareFlags) variants() (keys []string, variants []variant, err error)
 		}
 		variants = combined
 	}
-	return keys, variants, nil
+	return keys, variants, c.checkAxis()
 }
 
-// with adds a value of --vary. A plus sign in it joins further faults, or further name=value pairs.
+func (c *compareFlags) checkAxis() error {
+	switch isVaried := func(text string) bool { return strings.HasPrefix(text, c.axis+"=") }; {
+	case c.axis == "":
+		return nil
+	case c.out == "":
+		return fmt.Errorf("%w: --axis applies to the plots, which need --out", errUsage)
+	case !slices.ContainsFunc(c.vary, isVaried):
+		return fmt.Errorf("%w: --axis %s: want a key of --vary", errUsage, c.axis)
+	}
+	return nil
+}
+
+// with adds a value of --vary. A plus sign in it joins further faults or workloads, or name=value pairs.
 func (v variant) with(key, value string) variant {
 	v.values = append(slices.Clone(v.values), value)
-	if key == faultsKey {
-		v.faults = strings.ReplaceAll(value, "+", ",")
-	} else {
+	if key != faultsKey && key != workloadKey {
 		v.set = strings.TrimSpace(v.set + " " + key + "=" + strings.ReplaceAll(value, "+", " "))
+		return v
+	}
+	var names []string
+	for part := range strings.SplitSeq(value, "+") {
+		if strings.Contains(part, "=") {
+			v.set = strings.TrimSpace(v.set + " " + part)
+		} else {
+			names = append(names, part)
+		}
+	}
+	if key == faultsKey {
+		v.faults = strings.Join(names, ",")
+	} else {
+		v.workload = strings.Join(names, ",")
 	}
 	return v
 }
@@ -145,8 +180,8 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 	if !c.checks.IsZero() {
 		result.Notes = append(result.Notes, "checks that were off: "+c.checks.String())
 	}
-	joinsFaults := func(text string) bool { return strings.HasPrefix(text, faultsKey+"=") && strings.Contains(text, "+") }
-	if slices.ContainsFunc(c.vary, joinsFaults) {
+	joinsFaults := func(v variant) bool { return strings.Contains(v.faults, ",") }
+	if slices.Contains(keys, faultsKey) && slices.ContainsFunc(variants, joinsFaults) {
 		result.Notes = append(result.Notes, strings.ReplaceAll(sharedRateNote, "\n", " "))
 	}
 	for _, v := range variants {
@@ -222,7 +257,7 @@ func (c *compareFlags) run(stdout, stderr io.Writer) error {
 		err = result.WriteTable(stdout)
 	}
 	if page != nil {
-		err = errors.Join(err, result.WriteHTML(page), page.Close())
+		err = errors.Join(err, result.WriteHTML(page, c.axis), page.Close())
 	}
 	if err == nil && len(result.Failures) > 0 {
 		return errRunFailed

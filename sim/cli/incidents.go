@@ -18,14 +18,16 @@ import (
 
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/plan"
 	pages "github.com/pawlbroker/pawl/sim/report"
+	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // incidentFlags holds the flags of pawlsim incidents.
 type incidentFlags struct {
 	scenario, out, report, accepted     string
-	sequences, baseline                 string
+	sequences, baseline, set            string
 	pairs, list, print, tighten, asJSON bool
 	stops                               bool
 	seed                                uint64
@@ -69,6 +71,9 @@ func incidentsCommand() *cobra.Command {
 	f.Uint64Var(&c.seed, "seed", 1, "random seed")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.DurationVar(&c.cpuLimit, "cpu-limit", defaultCPULimit, "CPU time after which an incident is aborted and counts as unknown")
+	if len(extspec.All()) > 0 {
+		f.Var((*settingsFlag)(&c.set), "set", "check.NAME=1 adds the checker of an extension, and check.NAME=0 removes it; may be repeated")
+	}
 	c.checks.addFlags(cmd)
 	c.gate.addFlags(cmd)
 	return cmd
@@ -87,7 +92,17 @@ func (c *incidentFlags) validate(changed func(flag string) bool) error {
 			return fmt.Errorf("--%s cannot be used with --stops", other)
 		}
 	}
+	for _, word := range strings.Fields(c.set) {
+		if !isCheckerSetting(word) {
+			return fmt.Errorf("--set %s: want check.NAME=1 or check.NAME=0, since an incident determines the settings, load and faults", word)
+		}
+	}
+	if _, err := swarm.Parse(c.set); err != nil {
+		return err
+	}
 	switch {
+	case changed("set") && (c.list || c.print || c.stops):
+		return errors.New("--set cannot be used with --list, --print or --stops, which simulate nothing")
 	case (changed("checks") || changed("skip-check")) && (c.list || c.print || c.stops):
 		return errors.New("--checks and --skip-check cannot be used with --list, --print or --stops, which simulate nothing")
 	case changed("scenario") && c.scenario == "":
@@ -176,7 +191,7 @@ func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
 	if p.Scenario, err = scenariofile.Parse([]byte(incidents[0].Scenario())); err != nil {
 		return err
 	}
-	if p.Config, err = scenarioConfig(p.Scenario); err != nil {
+	if p.Config, err = scenarioConfig(p.Scenario, c.set); err != nil {
 		return err
 	}
 	return writeReport(cmd, p, incidents[0].Name(), c.command()+" "+shellQuote(incidents[0].Name()), c.report)
@@ -199,6 +214,9 @@ func (c *incidentFlags) command() string {
 	s := fmt.Sprintf("%s incidents --seed %d", program(), c.seed)
 	if c.scenario != "" {
 		s += " --scenario " + shellQuote(c.scenario)
+	}
+	if c.set != "" {
+		s += " --set " + shellQuote(c.set)
 	}
 	return s + c.checks.args()
 }
@@ -343,7 +361,7 @@ func (c *incidentFlags) runInWorker(binary, scenario string, seed uint64, stderr
 	if err := errors.Join(err, file.Close()); err != nil {
 		return runReport{}, err
 	}
-	s := sweepFlags{runOptions: runOptions{scenario: file.Name(), checks: c.checks}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, binary: binary, cpuLimit: c.cpuLimit}
+	s := sweepFlags{runOptions: runOptions{scenario: file.Name(), set: c.set, checks: c.checks}, seeds: fmt.Sprint(seed), once: true, keepGoing: true, binary: binary, cpuLimit: c.cpuLimit}
 	w, err := s.startWorker(0, 1, seedRange{seed, seed}, stderr)
 	if err != nil {
 		return runReport{}, err

@@ -43,15 +43,27 @@ func (o *runOptions) plan(seed uint64) (plan.Plan, error) {
 	if err != nil {
 		return plan.Plan{}, fmt.Errorf("%w: %s: %w", errUsage, o.scenario, err)
 	}
+	var checkers []string
 	for _, word := range strings.Fields(o.set) {
+		if isCheckerSetting(word) {
+			checkers = append(checkers, word)
+			continue
+		}
 		name, value, _ := strings.Cut(word, "=")
 		if err := s.Set(name, value); err != nil {
 			return plan.Plan{}, fmt.Errorf("%w: %s with %s: %w", errUsage, o.scenario, word, err)
 		}
 	}
-	cfg, err := scenarioConfig(s)
-	return plan.Plan{Seed: seed, Config: cfg, Scenario: s, Checks: o.checks.Selection}, err
+	cfg, err := scenarioConfig(s, checkers...)
+	if err != nil {
+		return plan.Plan{}, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return plan.Plan{Seed: seed, Config: cfg, Scenario: s, Checks: o.checks.Selection}, nil
 }
+
+// isCheckerSetting reports whether a word of --set switches the checker of an extension. A scenario determines the load
+// and the events, so the other settings of extensions do not apply to it.
+func isCheckerSetting(word string) bool { return strings.HasPrefix(word, "check.") }
 
 func readScenario(name string, parse func([]byte) (*scenariofile.Scenario, error)) (*scenariofile.Scenario, error) {
 	f, err := os.Open(name)
@@ -66,9 +78,10 @@ func readScenario(name string, parse func([]byte) (*scenariofile.Scenario, error
 	return parse(text)
 }
 
-// scenarioConfig returns the baseline with a scenario's settings and sizes. Those may exceed the limits of the swarm.
-func scenarioConfig(s *scenariofile.Scenario) (swarm.Config, error) {
-	o := swarm.Options{Baseline: true, Duration: s.Load.Duration}
+// scenarioConfig returns the baseline with a scenario's settings and sizes, which may exceed the limits of the swarm, and
+// with the given settings of checkers.
+func scenarioConfig(s *scenariofile.Scenario, checkers ...string) (swarm.Config, error) {
+	o := swarm.Options{Baseline: true, Duration: s.Load.Duration, Set: strings.Join(checkers, " ")}
 	for _, setting := range s.Settings {
 		if !setting.OfTopics() {
 			o.Set += " " + setting.Name + "=" + setting.Value

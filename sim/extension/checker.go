@@ -12,7 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 )
 
-// A Checker observes a run without changing it, and reports a violation with [Run.Failf].
+// A Checker observes a run without changing it, and reports a violation with [Run.Failf]. That includes the runs of
+// compare and incidents.
 type Checker struct {
 	// Name is the name of the check in reports. The setting check.NAME is 1 in a run that has the checker.
 	Name string
@@ -31,7 +32,8 @@ type CheckerFuncs struct {
 	// MetadataChanged is called when the metadata log has advanced; see [Run.Metadata].
 	MetadataChanged func()
 	// Finish is called at the end of a run that has not failed, with the operations of the built-in clients
-	// whose history is checked for linearizability.
+	// whose history is checked for linearizability. In a measured run, as of compare and incidents, it has an append for
+	// each record that the producer was offered, and the final logs of those records.
 	Finish func(*history.History)
 }
 
@@ -45,6 +47,8 @@ func (c Checker) validate() error {
 	}
 	return nil
 }
+
+func (Checker) params() []extspec.Param { return nil }
 
 func (c Checker) register() { workload.RegisterExternal(c.attach) }
 

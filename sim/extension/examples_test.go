@@ -16,7 +16,7 @@ import (
 )
 
 // TestTheExamplesDoWhatThePageSays runs the commands of docs/simulation/extending.md outside the checkout. Those that
-// are marked "# fails" must report a violation, and all others must succeed.
+// are marked "# fails" or "# exits with 1" must report a violation, and all others must succeed.
 func TestTheExamplesDoWhatThePageSays(t *testing.T) {
 	longtest.Skip(t)
 	checkout, err := filepath.Abs("../..")
@@ -42,6 +42,10 @@ func TestTheExamplesDoWhatThePageSays(t *testing.T) {
 				sh.run(line, 0)
 			case strings.HasSuffix(line, "# fails"):
 				checkFailure(sh, line)
+			case strings.HasSuffix(line, "# exits with 1"):
+				if output := sh.run(line, 1); !regexp.MustCompile(`(payments|failover)( \(promise\)|: a partition)`).MatchString(output) {
+					t.Errorf("%s names no check of the examples:\n%s", line, output)
+				}
 			case strings.Contains(line, " shrink "):
 				checkShrunk(t, sh.run(line, 0))
 			default:
@@ -51,6 +55,7 @@ func TestTheExamplesDoWhatThePageSays(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"payments.plan": "turn payments.", "neighbour.plan": "fault noisy-neighbour", "failover.plan": "check.failover=1", "neighbour.html": "<title>pawl: seed",
+		"study.html": "paid by param.noisy-neighbour.delay_ms",
 	} {
 		if !strings.Contains(readFile(t, workspace, "mysim", file), want) {
 			t.Errorf("%s lacks %q", file, want)

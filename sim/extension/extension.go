@@ -35,11 +35,17 @@ type Extension interface {
 	spec() extspec.Spec
 	// validate checks all fields but the name.
 	validate() error
+	params() []extspec.Param
 	register()
 }
 
 // validName matches the names that flags and plans can hold.
 var validName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
+
+// validKey matches the names of parameters and metrics.
+var validKey = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
+
+const validKeyText = "the name must consist of lowercase letters, digits, underscores and hyphens, and start with a letter"
 
 // Register adds extensions to every later run of this process. It must be called before any run or
 // configuration is created, and not concurrently. If it returns an error, it has added none.
@@ -47,7 +53,7 @@ var validName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 // A name consists of lowercase letters, digits and hyphens, and starts with a letter. It must differ from
 // those of all other extensions, and of the built-in faults and workloads.
 func Register(extensions ...Extension) error {
-	specs := slices.Clone(extspec.All())
+	specs, params := slices.Clone(extspec.All()), len(extspec.Params())
 	for i, e := range extensions {
 		if e == nil {
 			return fmt.Errorf("extension %d of %d is nil", i+1, len(extensions))
@@ -57,12 +63,16 @@ func Register(extensions ...Extension) error {
 			return fmt.Errorf("%s %q: %w", spec.Kind, spec.Name, err)
 		}
 		specs = append(specs, spec)
+		params += len(e.params())
+	}
+	if params > extspec.MaxParams {
+		return fmt.Errorf("%d parameters of faults, want at most %d", params, extspec.MaxParams)
 	}
 	if len(specs) > extspec.Max {
 		return fmt.Errorf("%d extensions, want at most %d", len(specs), extspec.Max)
 	}
 	for _, e := range extensions {
-		extspec.Register(e.spec())
+		extspec.Register(e.spec(), e.params())
 		e.register()
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/cli"
 	"github.com/pawlbroker/pawl/sim/extension"
 	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/plan"
@@ -39,11 +40,19 @@ func TestMain(m *testing.M) {
 			Name: "trouble", Interval: 200 * time.Millisecond, Duration: 400 * time.Millisecond,
 			Target: func(r *extension.Run) int32 { return current.target(r) },
 			Inject: func(in *extension.Injection) { current.inject(in) },
+			Params: []extension.Param{{Name: "level", Default: 3, Min: 1, Max: 9}},
 		},
+		extension.Checker{Name: "veto", OptIn: true, New: func(r *extension.Run) extension.CheckerFuncs {
+			return extension.CheckerFuncs{Finish: func(*history.History) { r.Failf("vetoed") }}
+		}},
 		extension.Checker{Name: "watch", New: func(r *extension.Run) extension.CheckerFuncs { return current.checker(r) }},
 	)
 	if err != nil {
 		log.Fatal(err)
+	}
+	if len(os.Args) > 1 && os.Args[1] == "work" { // compare and incidents start the test binary as their worker
+		current = study
+		os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }
@@ -81,11 +90,17 @@ const threeNodes = "nodes=3 voters=3 replication=3 min_isr=2 producers=1 patienc
 func TestRegisterRejectsInvalidExtensions(t *testing.T) {
 	newChecker := func(*extension.Run) extension.CheckerFuncs { return extension.CheckerFuncs{} }
 	newWorkload := func() extension.WorkloadFuncs { return extension.WorkloadFuncs{} }
+	withParams := func(params ...extension.Param) extension.Extension {
+		return extension.Fault{Name: "f", Interval: time.Second, Duration: time.Second, Inject: func(*extension.Injection) {}, Params: params}
+	}
 	checker := func(name string) extension.Extension { return extension.Checker{Name: name, New: newChecker} }
 	for _, c := range []struct {
 		extension extension.Extension
 		want      string
 	}{
+		{withParams(extension.Param{Name: "a.b"}), "lowercase letters"},
+		{withParams(extension.Param{Name: "a"}, extension.Param{Name: "a"}), "two parameters"},
+		{withParams(extension.Param{Name: "a", Default: 1}), "the Default is 1"},
 		{nil, "extension 2 of 2 is nil"},
 		{checker(""), "lowercase letters"},
 		{checker("a b"), `checker "a b": the name must`},

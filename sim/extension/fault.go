@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -23,13 +24,25 @@ type Fault struct {
 	// Interval is the mean time between occurrences, at least 1 ms.
 	Interval time.Duration
 	// Duration is the longest that an occurrence lasts, at least 1 ms. Each lasts at least half of it,
-	// unless the plan says otherwise or the cluster is healed earlier.
+	// unless the plan says otherwise or the cluster is healed earlier. In compare, the settings of the baseline replace
+	// Interval and Duration, as they do for the built-in faults.
 	Duration time.Duration
 	// Target chooses the node of an occurrence, unless the plan names it. If Target is nil or returns
 	// less than 1, the node is random.
 	Target func(*Run) int32
 	// Inject applies the effects of one occurrence.
 	Inject func(*Injection)
+	// Params are the fault's parameters, which Target and Inject read with [Run.Param].
+	Params []Param
+}
+
+// A Param is a parameter of a fault. The setting param.FAULT.NAME gives it a value for a whole run, so --set and --vary
+// can change it, and plans keep it.
+type Param struct {
+	// Name consists of lowercase letters, digits, underscores and hyphens. It should end with its unit, as delay_ms does.
+	Name string
+	// Default is the value unless the setting is given. Values below Min or above Max are rejected.
+	Default, Min, Max int64
 }
 
 // Clients stands for the hosts of the workloads' clients at one end of a link. It includes the
@@ -83,7 +96,14 @@ func (in *Injection) endpoint(node int32) *cluster.Machine {
 }
 
 func (f Fault) spec() extspec.Spec {
-	return extspec.Spec{Kind: extspec.Fault, Name: f.Name, OptIn: f.OptIn}
+	return extspec.Spec{Kind: extspec.Fault, Name: f.Name, OptIn: f.OptIn, ChoosesTarget: f.Target != nil}
+}
+
+func (f Fault) params() (params []extspec.Param) {
+	for _, p := range f.Params {
+		params = append(params, extspec.Param{Fault: f.Name, Name: p.Name, Default: p.Default, Min: p.Min, Max: p.Max})
+	}
+	return params
 }
 
 func (f Fault) validate() error {
@@ -92,6 +112,16 @@ func (f Fault) validate() error {
 		return errors.New("the function Inject is nil")
 	case f.Interval < time.Millisecond || f.Duration < time.Millisecond:
 		return fmt.Errorf("the Interval is %v and the Duration %v, want at least 1ms each", f.Interval, f.Duration)
+	}
+	for i, p := range f.Params {
+		switch {
+		case !validKey.MatchString(p.Name):
+			return fmt.Errorf("parameter %q: %s", p.Name, validKeyText)
+		case slices.ContainsFunc(f.Params[:i], func(other Param) bool { return other.Name == p.Name }):
+			return fmt.Errorf("two parameters have the name %q", p.Name)
+		case p.Default < p.Min || p.Default > p.Max:
+			return fmt.Errorf("parameter %q: the Default is %d, want from Min (%d) to Max (%d)", p.Name, p.Default, p.Min, p.Max)
+		}
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package extension
 
 import (
 	"fmt"
+	"math"
 	"path"
 	"runtime" //pawl:allow runtime the location and the stack of a panic
 	"runtime/debug"
@@ -41,6 +42,37 @@ func (r *Run) UnderLoad() bool { return r.cluster.LoadStart > 0 && !r.cluster.Fa
 // before the first colon, and ignores those with digits.
 func (r *Run) Failf(format string, args ...any) {
 	r.cluster.Check.Violate(r.owner.Name, format, args...)
+}
+
+// Param returns the value of one of the fault's own [Fault.Params]. It panics if there is none of that name.
+func (r *Run) Param(name string) int64 {
+	value, ok := r.cluster.Config.Param(r.owner.Name, name)
+	if !ok {
+		panic(fmt.Sprintf("there is no parameter %q", name))
+	}
+	return value
+}
+
+// A Metric is a figure that an extension derives from a run.
+type Metric struct {
+	// Name consists of lowercase letters, digits, underscores and hyphens. Extensions that report the same name in
+	// different runs share a column, so that they can be compared.
+	Name string
+	// Unit, such as "ms", follows the name in tables. Description is a sentence that explains the metric's plot.
+	Unit, Description string
+}
+
+// Report sets the value of a metric for this run, and replaces an earlier one. Measured runs show it, and compare gives it a
+// column and a plot. Report panics if the name is invalid, or if the value is negative, infinite or NaN.
+func (r *Run) Report(m Metric, value float64) {
+	if !validKey.MatchString(m.Name) {
+		panic(fmt.Sprintf("metric %q: %s", m.Name, validKeyText))
+	}
+	if isValid := value >= 0 && value <= math.MaxFloat64; !isValid {
+		panic(fmt.Sprintf("metric %q is %v, want a finite value of at least 0", m.Name, value))
+	}
+	others := slices.DeleteFunc(r.cluster.Reported, func(old extspec.Metric) bool { return old.Extension == r.owner.Name && old.Name == m.Name })
+	r.cluster.Reported = append(others, extspec.Metric{Extension: r.owner.Name, Name: m.Name, Unit: m.Unit, Description: m.Description, Value: value})
 }
 
 // Metadata returns the newest metadata that any node has, without a request or a delay: the unfenced brokers,

@@ -24,12 +24,13 @@ import (
 type Workload struct {
 	// Name is the workload's name in --workload, the setting clients.NAME and plans.
 	Name string
-	// OptIn leaves the workload out of --workload all.
+	// OptIn leaves the workload out of --workload all. In compare, a workload always runs only when it is named.
 	OptIn bool
 	// Clients is the default number of clients, from 1 to 100.
 	Clients int
 	// Topics has the partition counts of the topics to create before the load, by name. They get the run's
 	// replication factor and minimum ISR. The built-in checkers require them to keep every committed record.
+	// In compare they have all settings of the measured topic, and may lose what those permit.
 	Topics map[string]int32
 	// New is called before each run, and returns functions that share the state of that run.
 	New func() WorkloadFuncs
@@ -72,6 +73,8 @@ func (w Workload) validate() error {
 	}
 	return nil
 }
+
+func (Workload) params() []extspec.Param { return nil }
 
 func (w Workload) register() { workload.RegisterExternal(w.attach) }
 

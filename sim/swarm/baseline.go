@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
 // Load configures a measured run, in which one producer offers records at a fixed rate in place of the
@@ -68,6 +70,7 @@ func Baseline(nodes int, duration time.Duration, faults []Fault) Config {
 	c.MemberSessionMillis, c.MemberRebalanceMillis = 3000, 10_000
 	c.Search.MaxFaultMillis = 4000
 	c.Monitor = -1 // no client calls the describe APIs
+	c.extensions = defaultExtensions(extspec.Checker)
 
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f Fault) bool {
 		return !f.schedulable() || needsStore(f) || c.Nodes == 1 && needsPeers(f)
@@ -93,7 +96,19 @@ var baselineSettings = strings.Fields(`duration_ms voters replication min_isr co
 	scrub_rate scrub_ms reserve_bytes open_files more_disks sync_step_bytes net_us disk_us split_percent max_fault_ms degrade`)
 
 func appliesToBaseline(setting string) bool {
-	return slices.Contains(baselineSettings, setting) || strings.HasPrefix(setting, "every_ms.")
+	return slices.Contains(baselineSettings, setting) || slices.Contains(extensionSettingNames(), setting) || strings.HasPrefix(setting, "every_ms.")
+}
+
+// extensionSettingNames lists the settings that the registered extensions add to a measured run.
+func extensionSettingNames() (names []string) {
+	var c Config
+	for _, f := range slices.Concat(c.extensions.fields(), c.params.fields()) {
+		names = append(names, f.name)
+	}
+	if len(extensionWorkloads()) > 0 {
+		names = append(names, "think_us")
+	}
+	return names
 }
 
 // baselineSettingNames lists what Options.Set accepts with Options.Baseline, Kafka's names first.
@@ -113,5 +128,5 @@ func baselineSettingNames() (names []string) {
 			names = append(names, k.name)
 		}
 	}
-	return append(append(names, own...), "every_ms.FAULT")
+	return append(slices.Concat(names, own, extensionSettingNames()), "every_ms.FAULT")
 }

@@ -1,6 +1,12 @@
 package swarm
 
-import "github.com/pawlbroker/pawl/sim/internal/extspec"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
+)
 
 // extensionSettings holds the settings of the registered extensions, in the order of extspec.All.
 type extensionSettings [extspec.Max]int64
@@ -17,10 +23,10 @@ func (e *extensionSettings) fields() (fields []field) {
 	return fields
 }
 
-// defaultExtensions enables the extensions that every seed has.
-func defaultExtensions() (e extensionSettings) {
+// defaultExtensions enables the extensions of the given kinds that are not opt-in.
+func defaultExtensions(kinds ...extspec.Kind) (e extensionSettings) {
 	for i, spec := range extspec.All() {
-		if !spec.OptIn {
+		if !spec.OptIn && slices.Contains(kinds, spec.Kind) {
 			e[i] = spec.Enabled
 		}
 	}
@@ -36,4 +42,59 @@ func (c *Config) Extension(name string) int64 {
 		}
 	}
 	return 0
+}
+
+// paramSettings holds the parameters of the extensions' faults, in the order of extspec.Params.
+type paramSettings [extspec.MaxParams]int64
+
+func (s *paramSettings) fields() (fields []field) {
+	for i, p := range extspec.Params() {
+		fields = append(fields, field{p.Setting(), &s[i], p.Min, p.Max})
+	}
+	return fields
+}
+
+func defaultParams() (s paramSettings) {
+	for i, p := range extspec.Params() {
+		s[i] = p.Default
+	}
+	return s
+}
+
+// Param returns the value of a fault's parameter, and whether the fault has it.
+func (c *Config) Param(fault, name string) (value int64, ok bool) {
+	for i, p := range extspec.Params() {
+		if p.Fault == fault && p.Name == name {
+			return c.params[i], true
+		}
+	}
+	return 0, false
+}
+
+// checkParamsApply returns an error if the user has set a parameter of a fault that no seed can have.
+func (b *builder) checkParamsApply(allowed []Fault) error {
+	for _, p := range extspec.Params() {
+		word := b.chosen[p.Setting()]
+		isAllowed := slices.ContainsFunc(allowed, func(f Fault) bool { return f.String() == p.Fault })
+		if choice := b.chosen["every_ms."+p.Fault]; choice != "" {
+			isAllowed = !strings.HasSuffix(choice, "=0")
+		}
+		if word != "" && !isAllowed {
+			return fmt.Errorf("%w: %s needs the fault %s; name it in --faults, and do not disable it", ErrConfig, word, p.Fault)
+		}
+	}
+	return nil
+}
+
+// paceExtensions gives the extensions' workloads in a measured run the pace of Base. It returns an error if the user
+// has set a pace, and there is no such workload.
+func (b *builder) paceExtensions() error {
+	hasWorkload := slices.ContainsFunc(extspec.All(), func(s extspec.Spec) bool { return s.Kind == extspec.Workload && b.Extension(s.Name) > 0 })
+	switch word := b.chosen["think_us"]; {
+	case hasWorkload && word == "":
+		b.ThinkMicros = Base().ThinkMicros
+	case !hasWorkload && word != "":
+		return fmt.Errorf("%w: %s does not apply to the baseline, unless --workload names an extension", ErrConfig, word)
+	}
+	return nil
 }

@@ -146,6 +146,14 @@ func (o Options) build(seed uint64, forceFaults bool) (*builder, error) {
 	if err := b.checkChoicesTakeEffect(o); err != nil {
 		return nil, err
 	}
+	if err := b.checkParamsApply(faults); err != nil {
+		return nil, err
+	}
+	if b.Measured() && len(extensionWorkloads()) > 0 {
+		if err := b.paceExtensions(); err != nil {
+			return nil, err
+		}
+	}
 	if !o.Verbatim && (o.Set != "" || b.required != nil) {
 		if err := b.constrain(); err != nil {
 			return nil, err

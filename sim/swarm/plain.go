@@ -12,6 +12,7 @@ func Plain() Config {
 		Sessions: 1, Partitions: 1, Acks: -1, MaxBatch: 1, MaxRecord: 100, ReadBytes: 64 << 10, ThinkMicros: 1000, PatienceMillis: 1000,
 		SegmentBytes: 1 << 20, LargeAppend: 128 << 10, JournalFileBytes: 128 << 10, IndexIntervalBytes: 4 << 10,
 		CheckpointBytes: 1 << 20, FreeMillis: 60_000, SnapshotEntries: 10_000, NetMicros: 20, DiskMicros: 1,
+		params: defaultParams(),
 	}
 }
 

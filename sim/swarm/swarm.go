@@ -28,6 +28,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/internal/faultspec"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
@@ -199,6 +200,8 @@ type Config struct {
 	namedFaults [faultspec.MaxNamed]int64
 	// extensions enables the workloads and checkers of other modules; see Extension.
 	extensions extensionSettings
+	// params holds the parameters of their faults; see Param.
+	params paramSettings
 }
 
 // MaxNodes is the maximum cluster size.
@@ -304,6 +307,7 @@ func (c *Config) fields() []field {
 	out = append(out, field{"script", &c.Script, 0, maxScript})
 	out = append(out, c.Trash.fields()...)
 	out = append(out, c.extensions.fields()...)
+	out = append(out, c.params.fields()...)
 	out = append(out, c.Clients.fields()...)
 	for f := range Faults() {
 		out = append(out, field{"every_ms." + f.String(), c.interval(f), 0, 1 << 40})
@@ -418,7 +422,7 @@ func Base() Config {
 		MaxBatch: 4, MaxRecord: 300, ReadBytes: 16 << 10, ThinkMicros: 40_000, PatienceMillis: 1000, Compressed: 1,
 		SegmentBytes: 16 << 10, LargeAppend: 4 << 10, JournalFileBytes: 32 << 10, JournalGrowBytes: 4 << 10,
 		IndexIntervalBytes: 1 << 10, CheckpointBytes: 24 << 10, FreeMillis: 60_000, SnapshotEntries: 20,
-		NetMicros: 2000, DiskMicros: 2000, SplitPercent: 10, RestartPercent: 5,
+		NetMicros: 2000, DiskMicros: 2000, SplitPercent: 10, RestartPercent: 5, params: defaultParams(),
 	}
 }
 
@@ -475,7 +479,7 @@ func (o Options) drawFull(seed uint64, faults []Fault) Config {
 // drawCommon draws the settings that runs of all sizes start from. interval decides each fault's interval.
 func drawCommon(seed uint64, nodes int, faults []Fault, interval func(seed uint64, f Fault) int64) Config {
 	c := Base()
-	c.extensions = defaultExtensions()
+	c.extensions = defaultExtensions(extspec.Workload, extspec.Checker)
 
 	rng := kernel.Stream(seed, "swarm")
 	c.Producers = pick(rng, 0, 1, 2, 3)

@@ -152,9 +152,12 @@ var baselineWorkloads = []workload{
 // workloads returns the workloads that a run of this kind can have, including those of extensions.
 func (c *Config) workloads() []workload {
 	if c.Measured() {
-		return baselineWorkloads
+		return slices.Concat(baselineWorkloads, extensionWorkloads())
 	}
-	all := slices.Clone(drawnWorkloads)
+	return slices.Concat(drawnWorkloads, extensionWorkloads())
+}
+
+func extensionWorkloads() (all []workload) {
 	for i, spec := range extspec.All() {
 		if spec.Kind == extspec.Workload {
 			all = append(all, switchedBy(spec.Name, func(c *Config) *int64 { return &c.extensions[i] }, spec.Enabled))

@@ -7,25 +7,26 @@ import (
 	"github.com/pawlbroker/pawl/sim/extension"
 )
 
-// failover checks an objective that pawl meets only with enough replicas: no partition of the main topic
+// failover checks an objective that pawl meets only with enough replicas: no partition
 // that loses its leader under load stays without one for more than a second.
 var failover = extension.Checker{
 	Name:  "failover",
 	OptIn: true,
 	New: func(run *extension.Run) extension.CheckerFuncs {
-		const topic, limit = "log", time.Second
-		leaderlessSince := map[int32]time.Duration{}
+		const limit = time.Second
+		leaderlessSince := map[history.Partition]time.Duration{}
 		check := func() {
-			for _, t := range run.Metadata(topic).Topics {
+			for _, t := range run.Metadata().Topics {
 				for _, p := range t.Partitions {
-					since, wasLeaderless := leaderlessSince[p.Partition]
+					partition := history.Partition{Topic: *t.Topic, Index: p.Partition}
+					since, wasLeaderless := leaderlessSince[partition]
 					switch {
 					case wasLeaderless && run.Now()-since > limit:
-						run.Failf("a partition had no leader for too long: %v for %v", history.Partition{Topic: topic, Index: p.Partition}, run.Now()-since)
+						run.Failf("a partition had no leader for too long: %v for %v", partition, run.Now()-since)
 					case p.Leader >= 0:
-						delete(leaderlessSince, p.Partition)
+						delete(leaderlessSince, partition)
 					case !wasLeaderless && run.UnderLoad():
-						leaderlessSince[p.Partition] = run.Now()
+						leaderlessSince[partition] = run.Now()
 					}
 				}
 			}

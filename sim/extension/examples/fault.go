@@ -13,8 +13,9 @@ var noisyNeighbour = extension.Fault{
 	OptIn:    true,
 	Interval: 700 * time.Millisecond,
 	Duration: 1500 * time.Millisecond,
+	Params:   []extension.Param{{Name: "delay_ms", Default: 200, Max: 10_000}},
 	Inject: func(in *extension.Injection) {
-		const delay = 200 * time.Millisecond
+		delay := time.Duration(in.Param("delay_ms")) * time.Millisecond
 		in.StallDisks(in.Target)
 		in.Delay(in.Target, extension.Clients, delay)
 		for peer := int32(1); peer <= in.Nodes(); peer++ {

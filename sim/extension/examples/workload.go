@@ -11,6 +11,8 @@ import (
 
 const retryBackoff = 50 * time.Millisecond
 
+var paid = extension.Metric{Name: "paid", Unit: "payments", Description: "Payments that were acknowledged."}
+
 // payments returns a workload whose clients write one record per payment, and retry until it is
 // acknowledged. Without idempotence, a retry after a lost acknowledgement stores the payment twice.
 func payments(name string, idempotent bool) extension.Workload {
@@ -68,8 +70,9 @@ func newProducer(c *extension.Client) *record.Producer {
 	}
 }
 
-// verify requires the topic to hold one record per payment.
+// verify reports the number of payments, and requires the topic to hold one record for each.
 func (l *ledger) verify(c *extension.Client) {
+	c.Report(paid, float64(l.paid))
 	partition := kmsg.NewListOffsetsRequestTopicPartition()
 	partition.Timestamp = -1 // the end of the log
 	req := kmsg.NewPtrListOffsetsRequest()

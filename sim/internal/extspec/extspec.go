@@ -20,6 +20,26 @@ type Spec struct {
 	OptIn bool
 	// Enabled is the value of its Setting in a run that has it.
 	Enabled int64
+	// ChoosesTarget says that a fault chooses the node of each occurrence itself.
+	ChoosesTarget bool
+}
+
+// Param describes a parameter of a fault.
+type Param struct {
+	Fault, Name       string
+	Default, Min, Max int64
+}
+
+// Setting returns the name of the run's setting that holds the parameter.
+func (p Param) Setting() string { return "param." + p.Fault + "." + p.Name }
+
+// Metric is a figure that an extension has reported in one run. The JSON names are a stable interface.
+type Metric struct {
+	Extension   string  `json:"extension"`
+	Name        string  `json:"name"`
+	Unit        string  `json:"unit"`
+	Description string  `json:"description"`
+	Value       float64 `json:"value"`
 }
 
 // Setting returns the name of the run's setting that enables the extension. It is empty for a
@@ -37,16 +57,24 @@ func (s Spec) Setting() string {
 const (
 	// Max is the most extensions that can be registered. It sizes an array in swarm.Config.
 	Max = 32
+	// MaxParams is the most parameters of all faults together. It sizes such an array too.
+	MaxParams = 32
 	// MaxClients is the most clients of one workload.
 	MaxClients = 100
 )
 
-var registered []Spec
+var (
+	registered []Spec
+	params     []Param
+)
 
 // All returns the extensions in the order of their registration. The caller must not modify them.
 func All() []Spec { return registered }
 
-// Register adds a valid extension.
-func Register(s Spec) {
-	registered = append(registered, s) //pawl:global called only before the first run
+// Params returns the parameters of all faults. The caller must not modify them.
+func Params() []Param { return params }
+
+// Register adds a valid extension and its parameters.
+func Register(s Spec, own []Param) {
+	registered, params = append(registered, s), append(params, own...) //pawl:global called only before the first run
 }

@@ -43,7 +43,8 @@ topics: {t: {replicas: [[%s]], min.insync.replicas: %d}}, events: [%s]}`, test.r
 			p.Decided, p.Config.Nodes, p.Config.Voters, p.Config.DurationMillis = true, 4, 3, s.Load.Duration.Milliseconds()
 			c := cluster.New(p.Seed, p.Config)
 			c.UseScenario(s)
-			m := Run(&p, c, fault.NewInjector(c, workload.New(c)), nil)
+			load := workload.New(c)
+			m := Run(&p, load, fault.NewInjector(c, load), nil)
 			if m == nil {
 				t.Fatal(c.Check.First(), c.LivenessFailure)
 			}

@@ -5,6 +5,8 @@
 // The load is one producer, to which records are offered (handed for sending) at a fixed rate, and optionally a
 // consumer group in a rolling restart. After the load, the topic is read back to count lost and duplicated records.
 //
+// The checkers of extensions see these runs too, and their workloads can run beside the producer.
+//
 // A scenario (Cluster.Scenario) replaces the topic and the schedule with its own topics and events.
 package measure
 
@@ -16,11 +18,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
+	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -41,7 +46,9 @@ type run struct {
 	admin      driver.Client
 	leaders    *leaderHistory
 	producer   *producer
-	group      *group // nil without consumers
+	group      *group        // nil without consumers
+	extensions *workload.Set // of which only the extensions run
+	final      []history.Log // by partition, as readTopic has found them
 
 	// These are zero without a scenario.
 	load         scenariofile.Load
@@ -57,8 +64,9 @@ type run struct {
 
 // Run runs a plan on a cluster that has not booted. It returns nil if the run fails. visit, if not nil, is
 // called before each event under load and may request faults.
-func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) *Measurements {
-	r := &run{Cluster: c, partitions: partitionsOf(c)}
+func Run(p *plan.Plan, extensions *workload.Set, faults *fault.Injector, visit func(next clock.Instant) []plan.Fault) *Measurements {
+	c := extensions.Cluster
+	r := &run{Cluster: c, partitions: partitionsOf(topicsOf(c)), extensions: extensions}
 	if c.Scenario != nil {
 		r.load = c.Scenario.Load
 	}
@@ -71,6 +79,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	if !p.Decided {
 		scheduled.Decided, scheduled.Faults = true, Schedule(p.Seed, &p.Config)
 	}
+	extensions.StartExternal(p)
 	faults.Start(&scheduled)
 	duration := cluster.Millis(c.Config.DurationMillis)
 	costBefore := r.costSince(Cost{})
@@ -108,6 +117,7 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 	}
 
 	r.Await("records are still unacknowledged after the faults", r.producer.idle)
+	r.Await("a client of an extension has not finished its turn after the faults", extensions.ExternalIdle)
 	// A request that the producer has given up must not commit during the final read. A run with a consumer
 	// group skips this wait.
 	r.Await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
@@ -120,7 +130,11 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 		return nil
 	}
 	r.checkRecords(copies)
+	extensions.VerifyExternal()
 	r.Check.Finish()
+	if len(extspec.All()) > 0 {
+		extensions.FinishExternal(r.operations())
+	}
 	if r.Failed() {
 		return nil
 	}
@@ -132,7 +146,11 @@ func Run(p *plan.Plan, c *cluster.Cluster, faults *fault.Injector, visit func(ne
 // setUp boots the cluster, creates the topic and lets the clients connect, and reports whether that succeeded.
 func (r *run) setUp() bool {
 	load := &r.Config.Load
-	for _, p := range r.partitions {
+	topics := topicsOf(r.Cluster)
+	for _, t := range r.extensions.ExternalTopics() {
+		topics = append(topics, baselineTopic(r.Cluster, t.Name, int64(t.Partitions)))
+	}
+	for _, p := range partitionsOf(topics) {
 		if p.Unclean {
 			r.Check.AllowUncleanElection(p.Partition)
 		}
@@ -153,7 +171,7 @@ func (r *run) setUp() bool {
 		return false
 	}
 	r.admin = driver.New(r.Cluster, r.connect(adminConnections, 5*time.Second))
-	for _, t := range topicsOf(r.Cluster) {
+	for _, t := range topics {
 		r.createTopic(t)
 	}
 	r.createInternalTopics()
@@ -174,6 +192,7 @@ func (r *run) setUp() bool {
 // connect returns new connections to every node.
 func (r *run) connect(number int, timeout time.Duration) *kafka.Cluster {
 	conns := driver.Connect(r.Cluster, number, r.ClientHost(0), timeout)
+	conns.Observe(r.extensions.ObserveExchange)
 	conns.LookupBackoff = r.load.Backoff
 	return conns
 }

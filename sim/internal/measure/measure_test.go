@@ -25,8 +25,9 @@ func baseline(t *testing.T, set string) swarm.Config {
 func execute(t *testing.T, p plan.Plan) (*Measurements, []plan.Fault, uint64) {
 	t.Helper()
 	c := cluster.New(p.Seed, p.Config)
-	faults := fault.NewInjector(c, workload.New(c))
-	m := Run(&p, c, faults, nil)
+	load := workload.New(c)
+	faults := fault.NewInjector(c, load)
+	m := Run(&p, load, faults, nil)
 	if m == nil {
 		t.Fatal(c.Check.First(), c.LivenessFailure)
 	}
@@ -76,7 +77,7 @@ func TestOnlyPermittedLossAndDuplicatesPass(t *testing.T) {
 		{"pawl.flush=os", lostTail, 0, true},
 	} {
 		c := cluster.New(1, baseline(t, test.set))
-		r := &run{Cluster: c, partitions: partitionsOf(c), leaders: watchLeaders(c), producer: &producer{records: []offeredRecord{{acked: true, ackedBy: 1, sentAt: 10}}}}
+		r := &run{Cluster: c, partitions: partitionsOf(topicsOf(c)), leaders: watchLeaders(c), producer: &producer{records: []offeredRecord{{acked: true, ackedBy: 1, sentAt: 10}}}}
 		test.event(r)
 		r.checkRecords([]int{test.copies})
 		if violation := c.Check.First(); (violation == nil) != test.permitted {

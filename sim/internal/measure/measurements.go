@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
@@ -38,6 +39,8 @@ type Measurements struct {
 	Group *GroupMeasurements `json:"group,omitempty"`
 	// Scenario is nil without a scenario, whose events do not count as Faults.
 	Scenario *Outcome `json:"scenario,omitempty"`
+	// Reported has the metrics of extensions.
+	Reported []extspec.Metric `json:"reported,omitempty"`
 }
 
 // Cost counts the work of all nodes, including heartbeats and metadata. Traffic with clients is not counted.
@@ -79,7 +82,7 @@ type GroupMeasurements struct {
 // measurements summarizes a finished run. copies says how often the topic holds each offered record.
 func (r *run) measurements(copies []int, faults []plan.Fault) *Measurements {
 	records := r.producer.records
-	m := &Measurements{Offered: len(records), Faults: len(faults)}
+	m := &Measurements{Offered: len(records), Faults: len(faults), Reported: r.Reported}
 	var latencies []time.Duration
 	for i, rec := range records {
 		m.Duplicated += max(0, copies[i]-1)

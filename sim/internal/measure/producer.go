@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -37,6 +38,7 @@ type offeredRecord struct {
 	acked           bool
 	sentAt, ackedAt clock.Instant
 	ackedBy         int
+	offset          history.Offset // as acknowledged, or history.NoOffset with acks=0
 }
 
 // producer offers records at a fixed rate, whether or not the cluster keeps up, so that their latencies include
@@ -222,7 +224,7 @@ func (s *sender) produce(node int) {
 		case err != nil:
 			schedule.After(s.Kernel, s.backoff, s.attempt)
 		case resp == nil: // acks=0
-			s.acknowledge(node, sentAt)
+			s.acknowledge(node, sentAt, history.NoOffset)
 		default:
 			s.handleProduce(&resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0], node, sentAt)
 		}
@@ -236,7 +238,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 		if s.partition.Acks == int(workloads.AcksAll) {
 			s.Check.Acked(p, record.Offset(got.BaseOffset), s.batch)
 		}
-		s.acknowledge(node, sentAt)
+		s.acknowledge(node, sentAt, history.Offset(got.BaseOffset))
 		return
 	case kafka.CodeOutOfOrderSequence, kafka.CodeUnknownProducer, kafka.CodeDuplicateSequence:
 		// The partition has lost earlier batches. Like Kafka's producer, start over with new sequence numbers.
@@ -250,10 +252,14 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	schedule.After(s.Kernel, s.backoff, s.attempt)
 }
 
-func (s *sender) acknowledge(node int, sentAt clock.Instant) {
+func (s *sender) acknowledge(node int, sentAt clock.Instant, base history.Offset) {
 	s.ackedAt = s.Kernel.Now()
-	for _, index := range s.inFlight {
+	for i, index := range s.inFlight {
 		r := &s.records[index]
+		r.offset = base
+		if base != history.NoOffset {
+			r.offset += history.Offset(i)
+		}
 		r.acked = true
 		r.ackedBy = node
 		r.sentAt, r.ackedAt = sentAt, s.Kernel.Now()

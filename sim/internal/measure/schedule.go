@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // Schedule returns the faults of a seed. It depends only on the numbers of nodes and brokers, the duration, and the
-// faults' intervals and maximum duration, so runs that differ in other settings have the same faults.
+// faults' intervals and maximum duration, so runs that differ in other settings have the same faults. Only the
+// fault of an extension may choose its target during the run.
 func Schedule(seed uint64, cfg *swarm.Config) (faults []plan.Fault) {
 	drawBroker := func(rng *rand.Rand) int64 { return int64(brokerID(cfg, rng.Int64N(cfg.Brokers()))) }
 	victim := drawBroker(kernel.Stream(seed, "scheduled victim")) // the only node that loses durable data
@@ -41,9 +43,16 @@ func Schedule(seed uint64, cfg *swarm.Config) (faults []plan.Fault) {
 			if kind.Destroys() || kind == swarm.ReadError && cfg.AltersFiles() {
 				f.On = victim
 			}
+			if choosesTarget(kind) {
+				f.On = 0
+			}
 			faults = append(faults, f)
 		}
 	}
 	slices.SortStableFunc(faults, func(a, b plan.Fault) int { return cmp.Compare(a.At, b.At) })
 	return faults
+}
+
+func choosesTarget(kind swarm.Fault) bool {
+	return slices.ContainsFunc(extspec.All(), func(s extspec.Spec) bool { return s.Name == kind.String() && s.ChoosesTarget })
 }

@@ -36,7 +36,8 @@ func TestASlowDiskExcusesOnlyItsLastSync(t *testing.T) {
 			}
 		}
 		prolong()
-		Run(&p, c, fault.NewInjector(c, workload.New(c)), nil)
+		load := workload.New(c)
+		Run(&p, load, fault.NewInjector(c, load), nil)
 		if v := c.Check.First(); (v != nil) != (extra > 0) || c.LivenessFailure != "" {
 			t.Errorf("%v longer: got %v %s", extra, v, c.LivenessFailure)
 		}

@@ -30,7 +30,7 @@ func (p partition) idempotent(c *cluster.Cluster) bool {
 	return c.Config.Load.Idempotent > 0 && p.Acks == -1
 }
 
-// topicsOf returns a scenario's topics, or else the main topic with its leaders spread evenly over the brokers.
+// topicsOf returns a scenario's topics, or else the main topic.
 func topicsOf(c *cluster.Cluster) (topics []topic) {
 	if s := c.Scenario; s != nil {
 		for _, t := range s.Topics {
@@ -38,21 +38,26 @@ func topicsOf(c *cluster.Cluster) (topics []topic) {
 		}
 		return topics
 	}
+	return []topic{baselineTopic(c, cluster.MainTopic, c.Config.Partitions)}
+}
+
+// baselineTopic returns a topic with the run's settings, whose leaders are spread evenly over the brokers.
+func baselineTopic(c *cluster.Cluster, name string, partitions int64) topic {
 	cfg := &c.Config
-	t := scenariofile.Topic{Name: cluster.MainTopic, Partitions: int(cfg.Partitions), Replicas: make([][]int, cfg.Partitions)}
-	for p := range cfg.Partitions {
+	t := scenariofile.Topic{Name: name, Partitions: int(partitions), Replicas: make([][]int, partitions)}
+	for p := range partitions {
 		for replica := range cfg.Replication {
 			t.Replicas[p] = append(t.Replicas[p], c.Machine(brokerID(cfg, p+replica)).Index)
 		}
 	}
-	return []topic{{t, scenariofile.TopicConfig{
+	return topic{t, scenariofile.TopicConfig{
 		MinISR: int(cfg.MinISR), Unclean: cfg.Load.Unclean > 0, Unsynced: cfg.Load.Unsynced > 0, QuorumCommit: cfg.Commit != swarm.ISRCommit,
 		Acks: int(cfg.Acks),
-	}}}
+	}}
 }
 
-func partitionsOf(c *cluster.Cluster) (partitions []partition) {
-	for _, t := range topicsOf(c) {
+func partitionsOf(topics []topic) (partitions []partition) {
+	for _, t := range topics {
 		for index := range int32(t.Partitions) {
 			partitions = append(partitions, partition{history.Partition{Topic: t.Name, Index: index}, t.TopicConfig})
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -23,6 +24,7 @@ import (
 func (r *run) readTopic() (copies []int, ok bool) {
 	copies = make([]int, len(r.producer.records))
 	for index := range int(r.Config.Partitions) {
+		r.final = append(r.final, history.Log{Partition: r.partitions[index].Partition})
 		r.readPartition(index, copies)
 	}
 	return copies, !r.Failed()
@@ -52,6 +54,7 @@ func (r *run) readPartition(index int, copies []int) {
 			return nil
 		})
 	}
+	r.final[index].End = history.Offset(next)
 }
 
 // countCopies adds the records of fetched batches to copies, and returns the offset after them. It stops at a
@@ -91,8 +94,29 @@ func (r *run) countBatch(index int, b record.Batch, copies []int) (err error) {
 			return fmt.Errorf("record %d was not offered to this partition", n)
 		}
 		copies[n]++
+		offset := history.Offset(b.BaseOffset()) + history.Offset(rec.OffsetDelta)
+		r.final[index].Records = append(r.final[index].Records, history.Record{Offset: offset, Value: v})
 		return nil
 	})
+}
+
+// operations returns an append for each offered record, and the final logs. The records do not wait for each other, so each
+// has a client of its own.
+func (r *run) operations() *history.History {
+	h := &history.History{Final: r.final}
+	for i, rec := range r.producer.records {
+		p := r.partitions[rec.partition]
+		op := history.Operation{
+			Client: history.Client(i), Kind: history.Append, Outcome: history.Unknown, Partition: p.Partition,
+			Call: history.Time(rec.offeredAt), Return: history.Never, Values: []history.Value{workloads.MakeValue(0, uint64(i))},
+			Idempotent: p.idempotent(r.Cluster), Weak: p.Acks != int(workloads.AcksAll),
+		}
+		if rec.acked {
+			op.Outcome, op.Return, op.Base = history.OK, history.Time(rec.ackedAt), rec.offset
+		}
+		h.Add(op)
+	}
+	return h
 }
 
 // checkRecords reports the first lost or duplicated record that the settings forbid.
@@ -140,7 +164,7 @@ type leaderHistory struct {
 }
 
 func watchLeaders(c *cluster.Cluster) *leaderHistory {
-	h := &leaderHistory{cluster: c, partitions: partitionsOf(c)}
+	h := &leaderHistory{cluster: c, partitions: partitionsOf(topicsOf(c))}
 	for range c.Config.Partitions {
 		h.ledUntil = append(h.ledUntil, make([]clock.Instant, len(c.Machines)))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schedule"
+	"github.com/pawlbroker/pawl/sim/plan"
 )
 
 // externalConnections is the number of the first external client's connections; see memberConnections.
@@ -34,8 +35,9 @@ func RegisterExternal(attach func(*Set) External) {
 
 // externals is the state of a run's extensions.
 type externals struct {
-	attached []External
-	clients  int // created by ConnectExternal
+	attached   []External
+	clients    int // created by ConnectExternal
+	turnTakers []backgroundClient
 }
 
 // attachExternal adds the extensions after the built-in workloads.
@@ -47,7 +49,8 @@ func (s *Set) attachExternal() {
 	}
 }
 
-func (s *Set) observeExchange(node int, req kmsg.Request, resp kmsg.Response, err error) {
+// ObserveExchange shows a finished request to the extensions.
+func (s *Set) ObserveExchange(node int, req kmsg.Request, resp kmsg.Response, err error) {
 	for _, e := range s.external.attached {
 		if e.Exchange != nil {
 			e.Exchange(node, req, resp, err)
@@ -71,7 +74,40 @@ func (s *Set) ConnectExternal() *kafka.Cluster {
 func (s *Set) ExternalTurns(name string) *schedule.Turns { return s.schedule.ForClient(name) }
 
 // AddExternalClient makes Set.Drain wait for a client to finish.
-func (s *Set) AddExternalClient(c backgroundClient) { s.background = append(s.background, c) }
+func (s *Set) AddExternalClient(c backgroundClient) {
+	s.background = append(s.background, c)
+	s.external.turnTakers = append(s.external.turnTakers, c)
+}
+
+// ExternalTopics returns the topics of the extensions' workloads.
+func (s *Set) ExternalTopics() (topics []kafka.NewTopic) {
+	for _, e := range s.external.attached {
+		topics = append(topics, e.Topics...)
+	}
+	return topics
+}
+
+// StartExternal replaces Start in a measured run, which has none of the built-in workloads.
+func (s *Set) StartExternal(p *plan.Plan) {
+	s.schedule = schedule.New(s.Kernel, p)
+	for _, e := range s.external.attached {
+		if e.Start != nil {
+			e.Start()
+		}
+	}
+}
+
+// ExternalIdle reports whether no client of an extension is in a turn.
+func (s *Set) ExternalIdle() bool { return allIdle(s.external.turnTakers) }
+
+// VerifyExternal replaces Verify in a measured run.
+func (s *Set) VerifyExternal() {
+	for _, e := range s.external.attached {
+		if e.Verify != nil {
+			e.Verify()
+		}
+	}
+}
 
 // FinishExternal runs the extensions' final checks.
 func (s *Set) FinishExternal(operations *history.History) {

@@ -191,7 +191,7 @@ func (s *Set) Start(p *plan.Plan) {
 	}
 }
 
-// Started reports whether Start was called.
+// Started reports whether Start or StartExternal was called.
 func (s *Set) Started() bool { return s.schedule != nil }
 
 // Turns returns the turns that the clients have taken, as a plan needs them. A turn is one opportunity for a

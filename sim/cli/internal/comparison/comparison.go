@@ -63,6 +63,8 @@ type Metric struct {
 	shown func(*sim.Measurements) bool
 }
 
+func (m Metric) describes(run *sim.Measurements) bool { return m.shown == nil || m.shown(run) }
+
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 func hasFaults(m *sim.Measurements) bool   { return m.Faults > 0 }
@@ -164,8 +166,14 @@ func (r *Result) Summarize() {
 			r.Seeds, measured = seeds, append(measured, v)
 		}
 	}
-	for _, m := range metrics {
-		if !r.shows(m, measured) {
+	var runs []*sim.Measurements
+	for _, v := range measured {
+		for _, seed := range r.Seeds {
+			runs = append(runs, v.Runs[seed])
+		}
+	}
+	for _, m := range slices.Concat(metrics, reportedMetrics(runs...)) {
+		if !slices.ContainsFunc(runs, m.describes) {
 			continue
 		}
 		r.Metrics = append(r.Metrics, m)
@@ -177,9 +185,13 @@ func (r *Result) Summarize() {
 			if slices.ContainsFunc(samples, math.IsNaN) {
 				continue
 			}
-			v.Estimates[m.Name] = estimate(samples, m.Unit == "%")
-			if ref := r.reference(v); ref != v && ref.Estimates[m.Name] != nil {
-				v.Estimates[m.Name].compareWith(ref.Estimates[m.Name])
+			e := estimate(samples, m.Unit == "%")
+			v.Estimates[m.Name] = e
+			e.Difference = e.minus(r.reference(v).Estimates[m.Name])
+			e.differs = e.Difference.excludesZero()
+			if r.comparesWithin() {
+				e.DifferenceWithin = e.minus(r.firstWithin(v).Estimates[m.Name])
+				e.differs = e.DifferenceWithin.excludesZero()
 			}
 		}
 	}
@@ -202,23 +214,22 @@ func (r *Result) reference(v *Variant) *Variant {
 	return r.Variants[slices.IndexFunc(r.Variants, sameSettings)]
 }
 
-func (r *Result) shows(m Metric, variants []*Variant) bool {
-	for _, v := range variants {
-		for _, seed := range r.Seeds {
-			if m.shown == nil || m.shown(v.Runs[seed]) {
-				return true
-			}
-		}
-	}
-	return false
+// comparesWithin reports whether the table compares the values of the last key within each combination of the others.
+func (r *Result) comparesWithin() bool { return len(r.Keys) > 1 && !r.comparesBuilds() }
+
+// firstWithin returns the first variant that differs from v at most in the last key.
+func (r *Result) firstWithin(v *Variant) *Variant {
+	last := len(r.Keys) - 1
+	sameOthers := func(other *Variant) bool { return slices.Equal(other.Values[:last], v.Values[:last]) }
+	return r.Variants[slices.IndexFunc(r.Variants, sameOthers)]
 }
 
 // Describe lists the metrics of one run.
 func Describe(run *sim.Measurements) string {
 	var parts []string
-	for _, m := range metrics {
-		if m.shown == nil || m.shown(run) {
-			parts = append(parts, strings.Replace(m.Title+" "+format(m.of(run))+" "+m.Unit, " /", "/", 1))
+	for _, m := range slices.Concat(metrics, reportedMetrics(run)) {
+		if m.describes(run) {
+			parts = append(parts, strings.TrimSpace(strings.Replace(m.Title+" "+format(m.of(run))+" "+m.Unit, " /", "/", 1)))
 		}
 	}
 	return strings.Join(parts, ", ")

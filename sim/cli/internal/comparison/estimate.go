@@ -2,6 +2,7 @@ package comparison
 
 import (
 	"math"
+	"slices"
 	"strconv"
 
 	"gonum.org/v1/gonum/mathext"
@@ -24,30 +25,36 @@ type Estimate struct {
 	Samples []float64 `json:"samples"`
 	// Difference is the difference from the reference variant, paired by seed. It is nil for that variant.
 	Difference *Interval `json:"difference,omitempty"`
+	// DifferenceWithin is set if several settings are varied. It is the difference from the variant with the first value
+	// of the last setting and the same values of the others, and is nil for that variant.
+	DifferenceWithin *Interval `json:"difference_within,omitempty"`
+
+	// differs says that the interval of the difference which the table shows excludes 0.
+	differs bool
 }
 
 func estimate(samples []float64, isPercentage bool) *Estimate {
 	e := &Estimate{Interval: confidenceInterval(samples), Samples: samples}
 	e.Low = max(e.Low, 0)
-	if isPercentage {
+	if isPercentage && slices.Max(samples) <= 100 {
 		e.High = min(e.High, 100)
 	}
 	return e
 }
 
-func (e *Estimate) compareWith(first *Estimate) {
+// minus returns the difference from another estimate, paired by seed. It returns nil if that is e or nil.
+func (e *Estimate) minus(first *Estimate) *Interval {
+	if first == e || first == nil {
+		return nil
+	}
 	differences := make([]float64, len(e.Samples))
 	for i := range differences {
 		differences[i] = e.Samples[i] - first.Samples[i]
 	}
-	d := confidenceInterval(differences)
-	e.Difference = &d
+	return new(confidenceInterval(differences))
 }
 
-// differs reports whether the interval of the difference from the reference variant excludes 0.
-func (e *Estimate) differs() bool {
-	return len(e.Samples) > 1 && e.Difference != nil && (e.Difference.Low > 0 || e.Difference.High < 0)
-}
+func (i *Interval) excludesZero() bool { return i != nil && (i.Low > 0 || i.High < 0) }
 
 // String formats the mean and half the width of its interval, with a star if it differs from the reference variant.
 func (e *Estimate) String() string {
@@ -58,7 +65,7 @@ func (e *Estimate) String() string {
 	if e.halfWidth > 0 {
 		s += " ±" + format(e.halfWidth)
 	}
-	if e.differs() {
+	if e.differs {
 		s += "*"
 	}
 	return s

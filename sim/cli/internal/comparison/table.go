@@ -16,6 +16,8 @@ func (r *Result) legend() string {
 	reference := "the first row"
 	if r.comparesBuilds() {
 		reference = "the first build with the same settings"
+	} else if last := len(r.Keys) - 1; r.comparesWithin() {
+		reference = fmt.Sprintf("%s=%s with the same %s", r.Keys[last], r.Variants[0].Values[last], strings.Join(r.Keys[:last], " and "))
 	}
 	return fmt.Sprintf("Means per run over %d seeds, ± their 95%% confidence intervals. * differs from %s, paired by seed.",
 		len(r.Seeds), reference)
@@ -25,7 +27,7 @@ func (r *Result) legend() string {
 func (r *Result) cells() [][]string {
 	heading := append(slices.Clone(r.Keys), "violations")
 	for _, m := range r.Metrics {
-		heading = append(heading, strings.Replace(strings.TrimSuffix(m.Title+" "+m.Unit, " records"), " /", "/", 1))
+		heading = append(heading, strings.Replace(strings.TrimSuffix(strings.TrimSpace(m.Title+" "+m.Unit), " records"), " /", "/", 1))
 	}
 	rows := [][]string{heading}
 	for _, v := range r.Variants {

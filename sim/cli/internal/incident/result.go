@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
@@ -31,6 +32,8 @@ type Result struct {
 	// Figures and Outcome are nil if the run could not be measured.
 	Figures *Figures         `json:"figures,omitempty"`
 	Outcome *measure.Outcome `json:"scenario,omitempty"`
+	// Reported has the metrics of extensions.
+	Reported []extspec.Metric `json:"reported,omitempty"`
 	// Unmeasured names the times for which the run had no client. They are 0 in Figures.
 	Unmeasured []string `json:"unmeasured,omitempty"`
 	// Resumed is the longest outage among those partitions of a user's layout that resumed, if any did.
@@ -135,7 +138,7 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 			r.Unmeasured = append(r.Unmeasured, columns[i].key)
 		}
 	}
-	r.Figures, r.Outcome = &f, o
+	r.Figures, r.Outcome, r.Reported = &f, o, m.Reported
 	if in.layout.isUsers() {
 		r.examine()
 	}
