@@ -54,6 +54,31 @@ func TestAbandonedGroupsAreNamedAndDisplaceNoLiveGroup(t *testing.T) {
 	}
 }
 
+// Each stopped group has an inferred offset in every partition without a commit, and together they exceed every limit.
+func TestStoppedGroupsDisplaceNoCommitFromTheLagAlert(t *testing.T) {
+	n := newSteppedNode(t, 0, metadata.Config{Name: health.RulesSetting, Value: "*.for=0s,consumer-lag.threshold=1"})
+	n.createTopic("wide", 400)
+	n.createTopic("t", offsetsPerGroup)
+	n.findCoordinator(0)
+	stop := func(group, topic string) {
+		n.ask(consumerJoin(group, "m", topic))
+		n.ask(&kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: group, MemberID: "m", MemberEpoch: -1})
+		if code := commitCode(n.ask(commitAll(group, topic, 0))); code != 0 {
+			t.Fatalf("the commit of %s has failed with error %d", group, code)
+		}
+	}
+	stop("zombie", "t") // the last by name, and the oldest
+	for i := range 300 {
+		stop(abandonedID(i), "wide")
+	}
+	n.askAll(produceRequest("t", 0, batchOf(5)))
+	n.runFor(20 * time.Second)
+	alerts := n.health().Alerts
+	if !slices.ContainsFunc(alerts, func(a health.Alert) bool { return a.Kind == health.ConsumerLag && a.Group == "zombie" }) {
+		t.Errorf("the group with a backlog has no lag alert: %+v", alerts)
+	}
+}
+
 // The slices that move offsets to the trash and back take a while, and no request may notice.
 func TestOffsetsAreInPlaceWhileOthersStillMove(t *testing.T) {
 	const groups = 100

@@ -153,9 +153,9 @@ func (s *Shard) describe(id string, withOffsets bool) telemetry.Group {
 }
 
 // Describe implements census.GroupShard.
-func (r *runtimeShard) Describe(id string, withOffsets bool) (telemetry.Group, bool) {
-	g := r.groups.describe(id, withOffsets)
-	if withOffsets {
+func (r *runtimeShard) Describe(id string, scope telemetry.OffsetScope) (telemetry.Group, bool) {
+	g := r.groups.describe(id, scope != telemetry.NoOffsets)
+	if scope == telemetry.AllOffsets || scope == telemetry.OwnOffsets && g.Members > 0 {
 		g.Offsets = withUncommitted(g.Offsets, r.Shard.LookupOrSimple(id), r.Shard.Image)
 	}
 	return g, r.Shard.Lookup(id) != nil || r.Shard.Offsets.Has(id)

@@ -12,9 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
-// maxListedConsumers bounds the work for the grouplag.Tag fields of one request.
-const maxListedConsumers = 100_000
-
 // SetLastPositions gives ListOffsets the positions that the consumer-lag alert assumes where a fetch offset is unknown.
 func (t *Table) SetLastPositions(lookUp func(group grouplag.Group, topic string, index int32) int64) {
 	t.listOffsets.lastPosition = lookUp
@@ -27,7 +24,7 @@ func (h *listOffsetsHandler) listPositions(list *pendingListOffsets, p *local.Pa
 	}
 	groups, _ := wire.GetTagBytes(request, grouplag.GroupsTag)
 	var positions []byte
-	for at := 0; at+8 <= len(consumers) && list.consumers < maxListedConsumers; at += 8 {
+	for at := 0; at+8 <= len(consumers) && list.consumers < grouplag.MaxReaders; at += 8 {
 		position := h.table.FetchOffset(binary.BigEndian.Uint64(consumers[at:]), p.LogID())
 		if position == grouplag.Unknown && at+8 <= len(groups) && h.lastPosition != nil {
 			last := h.lastPosition(grouplag.Group(binary.BigEndian.Uint64(groups[at:])), p.Topic.Name, p.LogID().Partition)

@@ -358,3 +358,16 @@ type StrayLog struct {
 	Topic metadata.TopicID
 	Index int32
 }
+
+// OffsetScope selects the entries of Group.Offsets.
+type OffsetScope uint8
+
+const (
+	NoOffsets  OffsetScope = iota
+	OwnOffsets             // those that the group has committed, or assigned to a member
+	AllOffsets             // also those that are Inferred
+)
+
+// Inferred reports whether a group has an offset only because it has stopped, and has committed elsewhere in the topic.
+// There may be far more of these than commits, so every limit takes them last.
+func (g *Group) Inferred(o GroupOffset) bool { return g.Members == 0 && o.Offset < 0 }

@@ -21,6 +21,9 @@ const (
 	GroupsTag = 10251
 )
 
+// MaxReaders is how many Readers of one request a leader looks up. Its response omits the rest.
+const MaxReaders = 100_000
+
 // A Reader is a group that has no commit in a partition, with the member that is assigned to it, if any.
 type Reader struct {
 	Group    Group

@@ -78,9 +78,15 @@ func (c *Client) FindGroup(id string) (*Group, error) {
 	return &Group{ID: id, Type: Classic, Coordinator: coordinator, Description: Description{State: Dead}}, nil
 }
 
-// eachBatch calls task concurrently for the groups of each type at each coordinator.
+// groupsPerRequest keeps a request far below the number of groups that a pawl broker accepts.
+const groupsPerRequest = 10_000
+
+// eachBatch calls task concurrently for each request's worth of the groups of one type and coordinator.
 func (c *Client) eachBatch(groups []*Group, task func(batch []*Group, ids []string)) {
-	batches := GroupBy(groups, func(g *Group) string { return fmt.Sprint(g.Type, g.Coordinator) })
+	var batches [][]*Group
+	for _, alike := range GroupBy(groups, func(g *Group) string { return fmt.Sprint(g.Type, g.Coordinator) }) {
+		batches = slices.AppendSeq(batches, slices.Chunk(alike, groupsPerRequest))
+	}
 	c.each(len(batches), func(i int) {
 		var ids []string
 		for _, g := range batches[i] {
@@ -134,8 +140,9 @@ func (c *Client) descriptions(resp kmsg.Response) map[string]Description {
 		}
 	case *kmsg.StreamsGroupDescribeResponse:
 		for _, g := range resp.Groups {
-			byID[g.Group] = c.withoutMissingInputs(streamsDescription(g))
+			byID[g.Group] = streamsDescription(g)
 		}
+		c.dropMissingInputs(resp.Groups, byID)
 	}
 	return byID
 }
@@ -205,24 +212,29 @@ func streamsDescription(g kmsg.StreamsGroupDescribeResponseGroup) Description {
 	return d
 }
 
-// withoutMissingInputs drops the assigned partitions that do not exist. A subtopology has as many tasks as its largest
+// dropMissingInputs drops the assigned partitions that do not exist. A subtopology has as many tasks as its largest
 // input has partitions.
-func (c *Client) withoutMissingInputs(d Description) Description {
+func (c *Client) dropMissingInputs(groups []kmsg.StreamsGroupDescribeResponseGroup, byID map[string]Description) {
 	var assigned []TopicPartition
-	for _, m := range d.Members {
-		assigned = append(assigned, m.Assignment...)
-	}
-	missing := map[TopicPartition]bool{}
-	for _, r := range c.Routes(assigned...) {
-		if NoResponse(r.Err) {
-			return Description{Err: r.Err}
+	for _, g := range groups {
+		for _, m := range byID[g.Group].Members {
+			assigned = append(assigned, m.Assignment...)
 		}
-		missing[r.TopicPartition] = r.Err != nil
 	}
-	for i, m := range d.Members {
-		d.Members[i].Assignment = slices.DeleteFunc(m.Assignment, func(tp TopicPartition) bool { return missing[tp] })
+	errs := map[TopicPartition]error{}
+	for _, r := range c.Routes(assigned...) {
+		errs[r.TopicPartition] = r.Err
 	}
-	return d
+	for _, g := range groups {
+		members := byID[g.Group].Members
+		for i, m := range members {
+			if len(m.Assignment) > 0 && NoResponse(errs[m.Assignment[0]]) { // the same for all partitions
+				byID[g.Group] = Description{Err: errs[m.Assignment[0]]}
+				break
+			}
+			members[i].Assignment = slices.DeleteFunc(m.Assignment, func(tp TopicPartition) bool { return errs[tp] != nil })
+		}
+	}
 }
 
 func taskNames(tasks []kmsg.TaskIDs) (names []string) {

@@ -1,12 +1,15 @@
 package kclient
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
 func everyPartition(TopicPartition) bool { return true }
@@ -95,5 +98,47 @@ func TestFindGroupTriesEachType(t *testing.T) {
 	streams.ErrorCode = kerr.NotCoordinator.Code
 	if _, err := f.client().FindGroup("g"); !errors.Is(err, kerr.NotCoordinator) {
 		t.Errorf("after a failover: %v", err)
+	}
+}
+
+// positionLeader leads partition 0 of "t", which ends at 100. Every reader is at offset 40, except group 1 at 100.
+type positionLeader struct{ readers []int } // of each request
+
+func (l *positionLeader) Request(_ int32, req kmsg.Request) (kmsg.Response, error) {
+	p := kmsg.ListOffsetsResponseTopicPartition{Offset: 100}
+	var positions []byte
+	req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].UnknownTags.Each(func(key uint32, groups []byte) {
+		for i := 0; key == grouplag.GroupsTag && i < min(len(groups)/8, grouplag.MaxReaders); i++ {
+			position := map[bool]uint64{false: 40, true: 100}[binary.BigEndian.Uint64(groups[8*i:]) == 1]
+			positions = binary.BigEndian.AppendUint64(positions, position)
+		}
+	})
+	p.UnknownTags.Set(grouplag.Tag, positions)
+	l.readers = append(l.readers, len(positions)/8)
+	return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{p}}}}, nil
+}
+
+func TestPositionsHaveNoLimit(t *testing.T) {
+	var readers []grouplag.Reader
+	for i := range grouplag.MaxReaders + 5 {
+		readers = append(readers, grouplag.Reader{Group: grouplag.Group(i + 1)})
+	}
+	readers = append(readers, grouplag.Reader{Consumer: 7})
+	leader, tp := &positionLeader{}, TopicPartition{"t", 0}
+	c := &Client{Runtime: Immediate{}, Transport: leader}
+	listed, err := c.ListOffsets([]Route{{TopicPartition: tp}}, OffsetQuery{Timestamp: Latest, Readers: map[TopicPartition][]grouplag.Reader{tp: readers}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := []int{1, grouplag.MaxReaders, 5}; !slices.Equal(leader.readers, want) {
+		t.Errorf("the requests have %v readers, want %v, with the member first", leader.readers, want)
+	}
+	if got := listed[0].Fetched.Of(readers[0]); got != grouplag.Unknown {
+		t.Errorf("a stopped group at the end has the position %d, which claims that it has no lag", got)
+	}
+	for _, r := range readers[1:] {
+		if got := listed[0].Fetched.Of(r); got != 40 {
+			t.Fatalf("%+v is at %d, want 40", r, got)
+		}
 	}
 }

@@ -35,9 +35,9 @@ func (c *Client) LoadOffsets(groups ...*Group) {
 			read = c.ShareOffsets
 		}
 		results, err := read(batch[0].Coordinator, ids...)
+		c.nameTopics(results)
 		byID := map[string]GroupOffsets{}
 		for _, result := range results {
-			result.Err = cmp.Or(result.Err, c.nameTopics(result.Offsets))
 			byID[result.Group] = result
 		}
 		for _, g := range batch {
@@ -50,21 +50,26 @@ func (c *Client) LoadOffsets(groups ...*Group) {
 }
 
 // nameTopics adds the names that OffsetFetch omits from version 10 on.
-func (c *Client) nameTopics(offsets []GroupOffset) error {
+func (c *Client) nameTopics(groups []GroupOffsets) {
 	var ids [][16]byte
-	for _, o := range offsets {
-		if o.Topic == "" {
-			ids = append(ids, o.TopicID)
+	seen := map[[16]byte]bool{}
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if o.Topic == "" && !seen[o.TopicID] {
+				ids, seen[o.TopicID] = append(ids, o.TopicID), true
+			}
 		}
 	}
-	names, err := c.topicNames(slices.Compact(ids))
-	for i := range offsets {
-		o := &offsets[i]
-		if o.Topic = cmp.Or(o.Topic, names[o.TopicID]); o.Topic == "" {
-			o.Err = kerr.UnknownTopicID
+	names, err := c.topicNames(ids)
+	for i := range groups {
+		g := &groups[i]
+		for j := range g.Offsets {
+			o := &g.Offsets[j]
+			if o.Topic = cmp.Or(o.Topic, names[o.TopicID]); o.Topic == "" {
+				o.Err, g.Err = kerr.UnknownTopicID, cmp.Or(g.Err, err)
+			}
 		}
 	}
-	return err
 }
 
 // MeasureLag sets the Positions of groups, after Describe and LoadOffsets. Of the partitions that include selects, a

@@ -2,7 +2,6 @@ package kclient
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -44,39 +43,6 @@ type ListedOffset struct {
 	Fetched     FetchOffsets
 }
 
-// FetchOffsets says how far groups without a commit have read a partition.
-type FetchOffsets map[grouplag.Reader]int64
-
-// Of returns grouplag.Unknown if the leader has not reported on the reader, as Kafka and pawl up to 0.8.0 never do.
-func (f FetchOffsets) Of(r grouplag.Reader) int64 {
-	if offset, ok := f[r]; ok {
-		return offset
-	}
-	return grouplag.Unknown
-}
-
-func writeReaders(tags *kmsg.Tags, readers []grouplag.Reader) {
-	var consumers, groups []byte
-	for _, r := range readers {
-		consumers = binary.BigEndian.AppendUint64(consumers, uint64(r.Consumer))
-		groups = binary.BigEndian.AppendUint64(groups, uint64(r.Group))
-	}
-	tags.Set(grouplag.Tag, consumers)
-	tags.Set(grouplag.GroupsTag, groups)
-}
-
-func readFetchOffsets(tags *kmsg.Tags, readers []grouplag.Reader) (offsets FetchOffsets) {
-	tags.Each(func(key uint32, value []byte) {
-		if key == grouplag.Tag {
-			offsets = FetchOffsets{}
-			for i := range min(len(readers), len(value)/8) {
-				offsets[readers[i]] = int64(binary.BigEndian.Uint64(value[8*i:]))
-			}
-		}
-	})
-	return offsets
-}
-
 // ListOffsets asks the leaders concurrently, and returns a result for each route, in the same order. Partitions may
 // repeat, and fail independently. The error is that of one of them, and is retriable only if all are.
 func (c *Client) ListOffsets(routes []Route, query OffsetQuery) (offsets []ListedOffset, err error) {
@@ -93,7 +59,7 @@ func (c *Client) ListOffsets(routes []Route, query OffsetQuery) (offsets []Liste
 	}
 	byLeader := GroupBy(distinct, func(r Route) int32 { return r.Leader })
 	c.each(len(byLeader), func(i int) {
-		listed, err := c.listAtLeader(byLeader[i], query)
+		listed, err := c.listWithPositions(byLeader[i], query)
 		for _, r := range byLeader[i] {
 			if o, ok := listed[r.TopicPartition]; ok {
 				*results[r.TopicPartition] = o

@@ -56,8 +56,7 @@ It ends with "+", or has lag_incomplete in JSON, if it is only a lower bound.`,
 					Type  string `json:"type"`
 					listedLag
 				}
-				var lags map[string]listedLag
-				wide.measure(ctx, func(ctx context.Context) { lags = measureLags(ctx, client, groups) })
+				lags := wide.measureLags(ctx, client, groups)
 				lines := []line{}
 				for _, g := range groups.Sorted() {
 					lines = append(lines, line{g.Group, g.State, g.GroupType, lags[g.Group]})

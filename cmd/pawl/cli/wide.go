@@ -5,6 +5,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -140,12 +141,20 @@ func (l listedLag) cell() string {
 	})
 }
 
-func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGroups) map[string]listedLag {
+// measureLags returns nil unless the lags are shown. It takes several round trips, so measureTimeout applies to each.
+func (f wideFlag) measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGroups) map[string]listedLag {
+	if !f.shown() {
+		return nil
+	}
+	transport := franz.Transport{Context: ctx, Client: client}
+	if !f.given {
+		transport.Timeout = measureTimeout
+	}
 	var groups []*kclient.Group
 	for id, g := range listed {
 		groups = append(groups, &kclient.Group{ID: id, Type: strings.ToLower(g.GroupType), Coordinator: g.Coordinator})
 	}
-	c := franz.New(ctx, client)
+	c := &kclient.Client{Runtime: franz.NewRuntime(ctx), Transport: transport, Unreachable: map[int32]error{}}
 	c.Describe(groups...)
 	c.LoadOffsets(groups...)
 	c.MeasureLag(func(kclient.TopicPartition) bool { return true }, groups...)
@@ -156,7 +165,15 @@ func measureLags(ctx context.Context, client *kgo.Client, listed kadm.ListedGrou
 			lags[g.ID] = listedLag{&lag, g.LagIsLowerBound()}
 		}
 	}
+	if !f.given && slices.ContainsFunc(groups, timedOut) {
+		fmt.Fprintf(f.app.Err, "warning: some lags are unknown, since a broker has not responded within %v; --wide waits longer\n", measureTimeout)
+	}
 	return lags
+}
+
+func timedOut(g *kclient.Group) bool {
+	isTimeout := func(err error) bool { return errors.Is(err, context.DeadlineExceeded) }
+	return isTimeout(g.Err) || isTimeout(g.Offsets.Err) || slices.ContainsFunc(g.Positions, func(p *kclient.Position) bool { return isTimeout(p.LogErr) })
 }
 
 // withUnits gives the settings in a message their units, unless a script may be reading standard error.

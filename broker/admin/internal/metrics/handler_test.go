@@ -16,7 +16,9 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/broker/telemetry"
@@ -159,6 +161,37 @@ func TestLagOfRecordsOlderThanTheFirstScrape(t *testing.T) {
 			t.Errorf("lag of %s is %v s, want %d h", group, seconds, hours)
 		}
 	}
+}
+
+// The stopped groups lack more commits than a leader looks up for one request.
+func TestStoppedGroupsHideNoHungConsumer(t *testing.T) {
+	f := start(t)
+	heartbeat := func(group string, epoch int32, topics ...string) *kmsg.ConsumerGroupHeartbeatResponse {
+		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = group, "m", epoch, 300_000
+		req.SubscribedTopicNames, req.Topics = topics, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		resp, err := req.RequestWith(t.Context(), f.client)
+		f.must(nil, err)
+		f.must(nil, kerr.ErrorForCode(resp.ErrorCode))
+		return resp
+	}
+	f.must(f.admin.CreateTopic(t.Context(), 400, 1, nil, "wide"))
+	for i := range 300 {
+		group := fmt.Sprint("stopped-", i)
+		heartbeat(group, 0, "wide")
+		heartbeat(group, -1)
+		f.commit(group, "wide", 0)
+	}
+	// The order of the topics in a request is random.
+	want := map[string]float64{}
+	for i := range 50 {
+		name := fmt.Sprint("hung-", i)
+		f.must(f.admin.CreateTopic(t.Context(), 1, 1, nil, name))
+		heartbeat(name, 0, name)
+		f.produce(name, 0, 0)
+		want[`pawl_consumergroup_lag_records{consumergroup="`+name+`"}`] = 1
+	}
+	f.expect(want)
 }
 
 func TestLimitsKeepTotalsComplete(t *testing.T) {

@@ -25,14 +25,14 @@ type GroupShard interface {
 	// last commit or rebalance.
 	Survey(sweep *component.Sweep, budget *component.Budget, visit func(id, state string, members int, activeAt record.Timestamp)) (ended bool)
 	// Describe returns false if the group does not exist.
-	Describe(id string, withOffsets bool) (telemetry.Group, bool)
+	Describe(id string, scope telemetry.OffsetScope) (telemetry.Group, bool)
 }
 
 // Limits bound what a census selects.
 type Limits struct {
 	Groups          int
 	EmptyGroups     int // the part of Groups that may be without members
-	Offsets         int // once the groups have this many, the others are described without theirs
+	Offsets         int // once the groups have this many, the others get no inferred ones; once as many of their own, none
 	SharePartitions int
 }
 
@@ -123,12 +123,18 @@ func (c *Census) addGroup(id, state string, members int, activeAt record.Timesta
 func (c *Census) Read(s *telemetry.Sample) func(metadata.Image, *component.Budget) (done bool) {
 	ids := append(c.withMembers.values(), c.empty.values()...)
 	ids = ids[:min(len(ids), c.limits.Groups)]
-	offsets := 0
+	all, own := 0, 0 // offsets
 	return func(image metadata.Image, budget *component.Budget) bool {
 		for len(ids) > 0 {
-			g, ok := c.describe(ids[0], offsets < c.limits.Offsets)
+			g, ok := c.describe(ids[0], c.scope(all, own))
 			if ids = ids[1:]; ok {
-				s.Groups, offsets = append(s.Groups, g), offsets+len(g.Offsets)
+				s.Groups = append(s.Groups, g)
+			}
+			for _, o := range g.Offsets {
+				all++
+				if !g.Inferred(o) {
+					own++
+				}
 			}
 			if !budget.Spend(1 + len(g.Offsets)/8) {
 				return false
@@ -142,12 +148,23 @@ func (c *Census) Read(s *telemetry.Sample) func(metadata.Image, *component.Budge
 	}
 }
 
-func (c *Census) describe(id string, withOffsets bool) (telemetry.Group, bool) {
+// scope says which offsets the next group gets, given how many the earlier ones have.
+func (c *Census) scope(all, own int) telemetry.OffsetScope {
+	switch {
+	case all < c.limits.Offsets:
+		return telemetry.AllOffsets
+	case own < c.limits.Offsets:
+		return telemetry.OwnOffsets
+	}
+	return telemetry.NoOffsets
+}
+
+func (c *Census) describe(id string, scope telemetry.OffsetScope) (telemetry.Group, bool) {
 	s, err := c.groups.Locate(id)
 	if err != nil {
 		return telemetry.Group{}, false
 	}
-	return s.Shard.(GroupShard).Describe(id, withOffsets)
+	return s.Shard.(GroupShard).Describe(id, scope)
 }
 
 // shareGroups returns the progress of the share groups, in the form of committed offsets: a partition's start

@@ -63,12 +63,28 @@ func (m *Monitor) recordPositions(commits []groupCommits) {
 }
 
 // commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
-// the offsets beyond maxCommitsPerLeader, first those of groups without members.
+// the offsets beyond maxCommitsPerLeader, first the inferred ones, and then those of groups without members.
 func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 	commits := map[metadata.NodeID][]groupCommits{}
 	counts := map[metadata.NodeID]int{}
 	groups := slices.Concat(s.ShareGroups, s.Groups)
 	slices.SortStableFunc(groups, func(a, b telemetry.Group) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
+	leaderOf := func(o telemetry.GroupOffset) (metadata.NodeID, bool) {
+		if t, ok := s.Image.Topic(o.Topic); ok {
+			if p, ok := s.Image.Partition(t.ID, o.Partition); ok {
+				return p.Leader, true
+			}
+		}
+		return 0, false
+	}
+	claimed := map[metadata.NodeID]int{} // by all offsets that are not inferred, and by the inferred ones so far
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if leader, ok := leaderOf(o); ok && !g.Inferred(o) {
+				claimed[leader]++
+			}
+		}
+	}
 	for _, g := range groups {
 		name := truncateName(g.ID)
 		committed := map[string]bool{} // by topic
@@ -76,15 +92,17 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 			committed[o.Topic] = committed[o.Topic] || o.Offset >= 0
 		}
 		for _, o := range g.Offsets {
-			t, ok := s.Image.Topic(o.Topic)
-			if !ok {
+			leader, ok := leaderOf(o)
+			if !ok || counts[leader] >= maxCommitsPerLeader {
 				continue
 			}
-			p, ok := s.Image.Partition(t.ID, o.Partition)
-			if !ok || counts[p.Leader] >= maxCommitsPerLeader {
-				continue
+			if g.Inferred(o) {
+				if claimed[leader] >= maxCommitsPerLeader {
+					continue
+				}
+				claimed[leader]++
 			}
-			list := commits[p.Leader]
+			list := commits[leader]
 			// A group's offsets are sorted by topic, so only the last entry can be for this group and
 			// topic.
 			if n := len(list); n == 0 || list[n-1].Group != name || list[n-1].Topic != o.Topic {
@@ -99,8 +117,8 @@ func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
 				}
 				last.Consumers[o.Partition] = o.Consumer
 			}
-			commits[p.Leader] = list
-			counts[p.Leader]++
+			commits[leader] = list
+			counts[leader]++
 		}
 	}
 	return commits
