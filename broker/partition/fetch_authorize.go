@@ -1,6 +1,9 @@
 package partition
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
@@ -26,10 +29,16 @@ func (pr *reader) mayRead(p *local.Partition, e *session.Entry, params *fetchPar
 	return pr.table.AuthorizeFetch(params.client, name, params.asReplica)
 }
 
-// Reauthorize re-examines every delayed fetch and session entry after the ACLs have changed.
+// Reauthorize re-examines the consumers' delayed fetches and session entries after the ACLs have changed.
 func (t *Table) Reauthorize(at Moment, out *Out) {
-	for _, p := range t.catalog.SortedPartitions() {
-		t.fetches.notifyAll(p, at, out)
+	h := &t.fetches
+	h.sessions.MarkConsumersReady()
+	for _, conn := range slices.Sorted(maps.Keys(h.byConn)) {
+		for _, f := range slices.Clone(h.byConn[conn]) {
+			if f.isConsumer() {
+				h.tryComplete(f, at, out)
+			}
+		}
 	}
 }
 

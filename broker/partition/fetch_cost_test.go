@@ -107,6 +107,10 @@ func TestFetchesCostWhatChanged(t *testing.T) {
 	if begun.named != many || begun.answered != many {
 		t.Fatalf("the first fetch: %+v, want every partition once", begun)
 	}
+	c.nodes[1].table.Reauthorize(c.at, new(Out))
+	if w := c.work().since(begun); w.looked != 0 {
+		t.Errorf("without a consumer, a change of the ACLs costs %+v", w)
+	}
 	c.consume(t, 0, many)
 
 	before := c.work()

@@ -148,6 +148,15 @@ func (c *Cache) ClosedBy(req *kmsg.FetchRequest, peer metadata.NodeID) *Session 
 	return nil
 }
 
+// MarkConsumersReady makes every entry of the consumers' cached sessions ready. Those of a full fetch are never idle.
+func (c *Cache) MarkConsumersReady() {
+	for s := c.lru.Front(); s != nil; s = s.lruLink.Next() {
+		if s.peer == noPeer {
+			s.markAllReady()
+		}
+	}
+}
+
 // OwnedByOther reports whether a session exists and belongs to another principal.
 func (c *Cache) OwnedByOther(id int32, p wire.Principal) bool {
 	s := c.sessions[id]
