@@ -14,6 +14,12 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
+const (
+	aclsPerRequest = 500
+	// maxACLComparisons bounds the filters of a deletion times the cluster's ACLs, to a tenth of what pawl accepts.
+	maxACLComparisons = 2_000_000
+)
+
 func (p *plan) planACLs() {
 	if p.have.acls == nil && len(p.want.acls) > 0 {
 		p.reject(0, "the file has ACLs, which need authorizer.class.name on every node")
@@ -52,10 +58,14 @@ func (p *plan) planACLs() {
 			const text = `line %d: if the file is truncated, the ACL %s may be too wide: make "end: true" its last line`
 			p.warnings = append(p.warnings, fmt.Sprintf(text, line, a))
 		}
-		p.addAccessStep(p.aclChange(add, a), func() error { return p.cluster.createACL(a) })
 	}
-	for _, a := range removed {
-		p.addAccessStep(p.aclChange(remove, a), func() error { return p.cluster.deleteACL(a) })
+	// A request has only ACLs of one rank, since each of them may fail alone.
+	for _, sameRank := range kclient.GroupBy(added, rank) {
+		p.addACLSteps(add, sameRank, aclsPerRequest, p.cluster.createACLs)
+	}
+	for _, sameRank := range kclient.GroupBy(removed, rank) {
+		filters := maxACLComparisons / (len(p.have.acls) + len(added))
+		p.addACLSteps(remove, sameRank, min(max(filters, 1), aclsPerRequest), p.cluster.deleteACLs)
 	}
 	if len(p.problems) > 0 {
 		return
@@ -66,6 +76,23 @@ func (p *plan) planACLs() {
 	}
 	if err != nil {
 		p.warnings = append(p.warnings, "cannot tell whose access changes: "+err.Error())
+	}
+}
+
+// addACLSteps adds a step for each request. send returns the result of each ACL.
+func (p *plan) addACLSteps(action string, acls []acl, perRequest int, send func([]acl) ([]error, error)) {
+	for batch := range slices.Chunk(acls, perRequest) {
+		var changes []change
+		for _, a := range batch {
+			changes = append(changes, p.aclChange(action, a))
+		}
+		p.addAccessStep(func() error {
+			results, err := send(batch)
+			if err != nil || len(results) != len(batch) {
+				return cmp.Or(err, kclient.ErrIncomplete)
+			}
+			return firstFailure(changes, results)
+		}, changes...)
 	}
 }
 
@@ -136,21 +163,35 @@ func (p *plan) isSuperUser() bool {
 		(!mayBeOpen || slices.ContainsFunc(existing, acl.onCluster))
 }
 
-func (c *cluster) createACL(a acl) error {
-	resp, err := send[*kmsg.CreateACLsResponse](c, &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{a.creation()}})
-	if err != nil || len(resp.Results) != 1 {
-		return cmp.Or(err, kclient.ErrIncomplete)
+func (c *cluster) createACLs(acls []acl) (results []error, err error) {
+	req := &kmsg.CreateACLsRequest{}
+	for _, a := range acls {
+		req.Creations = append(req.Creations, a.creation())
 	}
-	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+	resp, err := send[*kmsg.CreateACLsResponse](c, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		results = append(results, kclient.BrokerError(r.ErrorCode, r.ErrorMessage))
+	}
+	return results, nil
 }
 
-func (c *cluster) deleteACL(a acl) error {
-	resp, err := send[*kmsg.DeleteACLsResponse](c, &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{
-		ResourceType: a.kind, ResourceName: &a.name, ResourcePatternType: a.pattern,
-		Principal: &a.principal, Host: &a.host, Operation: a.operation, PermissionType: a.permission,
-	}}})
-	if err != nil || len(resp.Results) != 1 {
-		return cmp.Or(err, kclient.ErrIncomplete)
+func (c *cluster) deleteACLs(acls []acl) (results []error, err error) {
+	req := &kmsg.DeleteACLsRequest{}
+	for _, a := range acls {
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+			ResourceType: a.kind, ResourceName: &a.name, ResourcePatternType: a.pattern,
+			Principal: &a.principal, Host: &a.host, Operation: a.operation, PermissionType: a.permission,
+		})
 	}
-	return kclient.BrokerError(resp.Results[0].ErrorCode, resp.Results[0].ErrorMessage)
+	resp, err := send[*kmsg.DeleteACLsResponse](c, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		results = append(results, kclient.BrokerError(r.ErrorCode, r.ErrorMessage))
+	}
+	return results, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -195,9 +196,9 @@ func (p *plan) planQuota(e entity) {
 	p.add(step{changes, "AlterConfigs on the cluster", func(validateOnly bool) error { return p.cluster.AlterQuota(entry, validateOnly) }})
 }
 
-// addAccessStep adds a change to users or ACLs. Brokers cannot validate those, so only the permission is checked.
-func (p *plan) addAccessStep(c change, run func() error) {
-	p.add(step{[]change{c}, "Alter on the cluster", func(validateOnly bool) error {
+// addAccessStep adds changes to users or ACLs. Brokers cannot validate those, so only the permission is checked.
+func (p *plan) addAccessStep(run func() error, changes ...change) {
+	p.add(step{changes, "Alter on the cluster", func(validateOnly bool) error {
 		if !validateOnly {
 			return run()
 		}
@@ -208,7 +209,32 @@ func (p *plan) addAccessStep(c change, run func() error) {
 	}})
 }
 
-// run validates or applies the steps until one fails, and returns the number of changes before it.
+// partialFailure is the error of a step whose changes fail independently.
+type partialFailure struct {
+	err     error
+	culprit change
+	applied int
+}
+
+func (f *partialFailure) Error() string { return f.err.Error() }
+func (f *partialFailure) Unwrap() error { return f.err }
+
+// firstFailure returns a partialFailure unless the result of every change is nil.
+func firstFailure(changes []change, results []error) error {
+	first := slices.IndexFunc(results, func(err error) bool { return err != nil })
+	if first < 0 {
+		return nil
+	}
+	failure := &partialFailure{err: results[first], culprit: changes[first]}
+	for _, err := range results {
+		if err == nil {
+			failure.applied++
+		}
+	}
+	return failure
+}
+
+// run validates or applies the steps until one fails, and returns the number of changes that have succeeded.
 func (p *plan) run(validateOnly bool, progress func(string)) (done int, err error) {
 	defer progress("")
 	for i, s := range p.steps {
@@ -216,6 +242,9 @@ func (p *plan) run(validateOnly bool, progress func(string)) (done int, err erro
 		err := s.run(validateOnly)
 		mayComplyLater := validateOnly && p.relaxesPolicies && errors.Is(err, kerr.PolicyViolation)
 		if err != nil && !mayComplyLater {
+			if partial, ok := errors.AsType[*partialFailure](err); ok {
+				done, s.changes = done+partial.applied, []change{partial.culprit}
+			}
 			return done, fmt.Errorf("%s: %w", s.blame(err), needs(s.permission, err))
 		}
 		done += len(s.changes)

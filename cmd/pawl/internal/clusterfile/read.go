@@ -199,6 +199,7 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 	}
 	s.topics, s.topicInfo = map[string]topic{}, map[string]kmsg.MetadataResponseTopic{}
 	var existing, uncovered []string
+	slices.Sort(wanted)
 	for _, entry := range resp.Topics {
 		t := kclient.NewTopic(entry)
 		if entry.IsInternal || isInternal(t.Name) {
@@ -211,7 +212,7 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 			return fmt.Errorf("topic %s: %w", t.Name, t.Err)
 		}
 		s.topicInfo[t.Name], s.mirrors[t.Name] = entry, linkwire.HasOwned(&entry.UnknownTags)
-		if all || slices.Contains(wanted, t.Name) {
+		if _, isWanted := slices.BinarySearch(wanted, t.Name); all || isWanted {
 			existing = append(existing, t.Name)
 		}
 	}

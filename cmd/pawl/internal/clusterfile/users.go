@@ -148,7 +148,7 @@ func (p *plan) planUser(name string) {
 				p.reject(0, "--prune would remove the %s credential of %s, as whom you are logged in: add it to the file", m, name)
 			}
 			req := &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: name, Mechanism: int8(m)}}}
-			p.addAccessStep(c, func() error { return p.cluster.controller.AlterCredential(req) })
+			p.addAccessStep(func() error { return p.cluster.controller.AlterCredential(req) }, c)
 			continue
 		case !has(have, m):
 			c.Action = add
@@ -163,7 +163,7 @@ func (p *plan) planUser(name string) {
 			p.reject(want.line, "user %s needs a password for %s: add password: {env: VARIABLE} or {file: PATH}", name, m)
 			return
 		}
-		p.addAccessStep(c, func() error { return p.cluster.setPassword(credential{name, m}, want.password, iterations) })
+		p.addAccessStep(func() error { return p.cluster.setPassword(credential{name, m}, want.password, iterations) }, c)
 	}
 }
 
