@@ -7,6 +7,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -161,13 +162,16 @@ func (a *App) Print(value any, text func(w io.Writer)) error {
 		encoder.SetEscapeHTML(false)
 		return encoder.Encode(value)
 	}
-	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
+	var table bytes.Buffer // a tabwriter writes each cell by itself
+	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 	if a.rewriteAdvice != nil {
 		text(terminal.Targeted(w, a.rewriteAdvice))
 	} else {
 		text(w)
 	}
-	return w.Flush()
+	_ = w.Flush() // the buffer cannot fail
+	_, err := table.WriteTo(a.Out)
+	return err
 }
 
 // Row writes one line of a table. A cell with unprintable characters is quoted.
