@@ -105,6 +105,12 @@ func (c *Client) Version(ctx context.Context, subject string, version int32, del
 	return request[Schema](ctx, c, http.MethodGet, versionPath(subject, version)+query("deleted", deleted), nil)
 }
 
+// LatestVersions returns a page of the latest live versions of the subjects with a prefix.
+func (c *Client) LatestVersions(ctx context.Context, prefix string, offset, limit int) ([]Schema, error) {
+	path := fmt.Sprintf("/schemas?latestOnly=true&subjectPrefix=%s&offset=%d&limit=%d", url.QueryEscape(prefix), offset, limit)
+	return request[[]Schema](ctx, c, http.MethodGet, path, nil)
+}
+
 // SchemaByID returns the schema with an id.
 func (c *Client) SchemaByID(ctx context.Context, id schema.ID) (Schema, error) {
 	s, err := request[Schema](ctx, c, http.MethodGet, fmt.Sprintf("/schemas/ids/%d", id), nil)

@@ -53,7 +53,11 @@ func listCommand(e *env) *cobra.Command {
 			return err
 		}
 		subjects = slices.DeleteFunc(subjects, func(subject string) bool { return !strings.HasPrefix(subject, prefix) })
+		listed := e.listLatestVersions(ctx, prefix, len(subjects))
 		rows, err := fetchAll(ctx, subjects, func(ctx context.Context, subject string) (summary, error) {
+			if s, ok := listed[subject]; ok {
+				return s, nil
+			}
 			return e.latestVersion(ctx, subject, deleted)
 		})
 		if err != nil {
@@ -68,6 +72,23 @@ func listCommand(e *env) *cobra.Command {
 		})
 	})
 	return cmd
+}
+
+// listLatestVersions spares most subjects a request of their own. It omits the soft-deleted ones, and those after an error,
+// since not every registry has this listing or permits it.
+func (e *env) listLatestVersions(ctx context.Context, prefix string, subjects int) map[string]summary {
+	const pageSize, isDeleted = 500, false
+	listed := map[string]summary{}
+	for offset := 0; offset < subjects; offset += pageSize {
+		page, err := e.registry.LatestVersions(ctx, prefix, offset, pageSize)
+		if err != nil {
+			break
+		}
+		for _, s := range page {
+			listed[s.Subject] = summarize(s, isDeleted)
+		}
+	}
+	return listed
 }
 
 // latestVersion returns a subject's latest live version or, with allowDeleted, falls back to a soft-deleted one. It
