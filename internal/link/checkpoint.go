@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -62,6 +63,14 @@ func (p *pair) loadCheckpoint(image metadata.Image) {
 	if p.checkpoint, err = readCheckpoint(image, p.topic.ID, p.mirror.Partition); err != nil {
 		p.fail(fmt.Errorf("read the link's checkpoint: %w", err))
 	}
+}
+
+// findingKeys are the keys of the fields that a status shows or a key search needs. Most checkpoints have none.
+var findingKeys = [][]byte{[]byte(`"lost"`), []byte(`"missed_tombstones"`), []byte(`"holes"`), []byte(`"failure"`)}
+
+// hasFindings spares the loops over all partitions the decoding of each checkpoint.
+func hasFindings(stored []byte) bool {
+	return slices.ContainsFunc(findingKeys, func(key []byte) bool { return bytes.Contains(stored, key) })
 }
 
 // copiedEnd returns the end of the mirror, without a skipped range in which it ends.

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/logcopy"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -30,11 +32,12 @@ type pastCompaction struct {
 // findCompacted blocks on each mirror that is no longer compacted, and lacks a record that the source has. It continues
 // where the last round has stopped.
 func (s *syncer) findCompacted() (err error) {
-	if s.mode == dryRun {
+	if s.mode == dryRun || s.brief {
 		return nil
 	}
 	both, all := s.followedPairs()
-	all = where(all, func(p *pair) bool { return !both.config(p).Compact })
+	byTopic := kclient.GroupBy(all, func(p *pair) *metadata.Topic { return p.topic })
+	all = slices.Concat(where(byTopic, func(pairs []*pair) bool { return !both.config(pairs[0]).Compact })...)
 	known, current := s.memory.compactions, map[replicaVersion]*pastCompaction{}
 	for _, p := range all {
 		current[versionOf(p)] = known[versionOf(p)]

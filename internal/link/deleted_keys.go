@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -80,9 +81,22 @@ func (s *session) searchKeys(pairs []*pair, searches map[*pair]*keySearch) {
 // awaitsSearch reports whether the mirror may have deleted keys, and a keySearch has yet to tell.
 func (cp checkpoint) awaitsSearch() bool { return cp.Holes > 0 && !cp.MissedTombstones }
 
+func (s *syncer) hasFindings(t *metadata.Topic) bool {
+	for i := range t.Partitions {
+		if hasFindings(s.image.MirrorCheckpoint(t.ID, i).Data) {
+			return true
+		}
+	}
+	return false
+}
+
 // findDeletedKeys continues the searches of the last periodic round, and stores their results.
 func (s *syncer) findDeletedKeys() (err error) {
 	if s.mode != periodicSync {
+		return nil
+	}
+	if !slices.ContainsFunc(s.followed, s.hasFindings) {
+		s.memory.searches = nil
 		return nil
 	}
 	both, all := s.followedPairs()

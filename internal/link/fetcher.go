@@ -26,6 +26,8 @@ type fetcher struct {
 	// window is how many partitions with a backlog one fetch names. A leader reads even those that do not fit.
 	window     int
 	configured metadata.Offset // the image from which the copies have their settings
+	// fetchSession keeps the idle partitions out of the requests and responses.
+	fetchSession logcopy.Session
 }
 
 // run returns when the fetcher has no partitions left.
@@ -91,9 +93,9 @@ func (f *fetcher) resume(copies []*partitionCopy) {
 // step appends what is queued. Meanwhile it pauses and then fetches. It returns the next pause.
 func (f *fetcher) step(pause time.Duration) time.Duration {
 	chosen, options := f.plan()
-	var positions []logcopy.Position
-	for _, c := range chosen {
-		positions = append(positions, c.source.at(c.fetchOffset()))
+	positions := make([]logcopy.Position, len(chosen))
+	for i, c := range chosen {
+		positions[i] = c.source.at(c.fetchOffset())
 	}
 	var (
 		fetched []*logcopy.Fetched
@@ -134,7 +136,8 @@ func (f *fetcher) plan() (chosen []*partitionCopy, options logcopy.FetchOptions)
 		maxBytes = min(maxBytes, cmp.Or(f.spec.BytesPerSecond, maxBytes)) / int64(len(f.fetchers))
 	})
 	options = f.env.Tuning.fetchOptions(min(int32(max(maxBytes, 1)), f.reader().Limit(f.source, f.leader)))
-	options.MinBytes = 1
+	options.MinBytes, options.Session = 1, &f.fetchSession
+	chosen = make([]*partitionCopy, 0, len(f.copies))
 	backlogs := 0
 	for _, c := range f.copies {
 		if c.hasBacklog() {
@@ -154,7 +157,9 @@ func (f *fetcher) plan() (chosen []*partitionCopy, options logcopy.FetchOptions)
 func (f *fetcher) pace(wasFull bool) (pause time.Duration) {
 	// Only the first partition with records is sure to get any (KIP-74).
 	starved := func(c *partitionCopy) bool { return c.hasBacklog() && c.queue.Empty() }
-	f.copies = append(where(f.copies, starved), slices.DeleteFunc(f.copies, starved)...)
+	if first := where(f.copies, starved); len(first) > 0 {
+		f.copies = append(first, slices.DeleteFunc(f.copies, starved)...)
+	}
 	if wasFull {
 		f.window = max(f.window-f.window/4, partitionsPerFetch)
 	} else {

@@ -125,7 +125,7 @@ func (s *syncer) followedPairs() (both *session, pairs []*pair) {
 
 // findLostStarts runs checkStarts in a periodic round, which remembers the results, since they may take a fetch.
 func (s *syncer) findLostStarts() (err error) {
-	if s.mode != periodicSync {
+	if s.mode != periodicSync || s.brief {
 		return nil
 	}
 	both, pairs := s.followedPairs()

@@ -151,7 +151,9 @@ func (e *Engine) statusOf(image metadata.Image, l *metadata.Link, include func(*
 }
 
 func storedStatus(image metadata.Image, p *pair) PartitionStatus {
-	p.loadCheckpoint(image)
+	if hasFindings(image.MirrorCheckpoint(p.topic.ID, p.mirror.Partition).Data) {
+		p.loadCheckpoint(image)
+	}
 	s := PartitionStatus{
 		Partition: p.mirror.Partition, Leader: p.mirror.Leader, End: Unknown, SourceStable: Unknown, SourceEnd: Unknown, Lag: Unknown,
 		LostOffsets: p.checkpoint.Lost, MissedTombstones: p.checkpoint.MissedTombstones, Error: p.checkpoint.Failure,

@@ -56,6 +56,9 @@ type syncMemory struct {
 	lostStarts  map[startCheck]bool
 	compactions map[replicaVersion]*pastCompaction
 	searches    map[partitionKey]*keySearch
+	// briefRounds is how many brief rounds follow, and topicNotes what they repeat of the earlier ones.
+	briefRounds int
+	topicNotes  []Note
 	// externalNotes is the result of comparing with a separate registry at externalSchemas.
 	externalSchemas registryEnds
 	externalNotes   []Note
@@ -69,6 +72,7 @@ type syncer struct {
 	spec   Spec
 	memory *syncMemory
 	mode   syncMode
+	brief  bool // see brief.go
 	// only has the topics of a promotion by topic, and is otherwise nil.
 	only   map[string]bool
 	source *sourceView
@@ -103,6 +107,7 @@ func (s *syncer) round() ([]Note, error) {
 	if err == nil && s.link.State == metadata.LinkStopped {
 		err = s.watchPromoted()
 	} else if err == nil {
+		s.brief = s.mode == periodicSync && s.memory.briefRounds > 0
 		err = cmp.Or( // each runs, whether or not the others fail
 			s.optional(partACLs, "Describe on the cluster", s.syncACLs),
 			s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas),
@@ -126,6 +131,7 @@ func (s *syncer) round() ([]Note, error) {
 		s.memory.failures++
 	}
 	s.plan.Notes = mergeNotes(s.plan.Notes)
+	s.scheduleBriefRounds(err)
 	return s.plan.Notes, err
 }
 

@@ -128,12 +128,38 @@ func (s *syncer) namePartitions(topics []*metadata.Topic) (parts []namedPartitio
 	return parts
 }
 
+// withOpenTransactions returns the groups whose partition of __consumer_offsets may have an open transaction. Those are all
+// if the link may not describe that topic. ListTransactions would silently omit what the link's user may not describe.
+func (s *syncer) withOpenTransactions(groups []*kclient.Group) ([]*kclient.Group, error) {
+	shards := s.source.topics[metadata.ConsumerOffsets]
+	if len(groups) == 0 || shards == nil || len(shards.Leaders) == 0 {
+		return groups, nil
+	}
+	routes := make([]kclient.Route, len(shards.Leaders))
+	for i := range routes {
+		routes[i] = shards.Route(int32(i))
+	}
+	// In this order, a commit between the readings does not look like a transaction.
+	ends, endsErr := s.source.ListOffsets(routes, queryHighWatermark)
+	stable, stableErr := s.source.ListOffsets(routes, queryStable)
+	if err := cmp.Or(endsErr, stableErr); kclient.Retriable(err) {
+		return nil, fmt.Errorf("the source's %w", err)
+	}
+	return where(groups, func(g *kclient.Group) bool {
+		i := metadata.GroupPartition(g.ID, int32(len(routes)))
+		return ends[i].Offset < 0 || stable[i].Offset < ends[i].Offset
+	}), nil
+}
+
 // findPendingOffsets blocks on each group that has an offset of the topics in an open transaction. It names every
-// partition, since a request for all offsets omits those that have no committed one. ListTransactions cannot spare it
-// that, because it silently omits the transactions that the link's user may not describe.
+// partition, since a request for all offsets omits those that have no committed one.
 func (s *syncer) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
 	parts := s.namePartitions(topics)
 	groups = where(groups, func(g *kclient.Group) bool { return g.Type != kclient.Share && !isRejected(g.Offsets.Err) })
+	groups, err := s.withOpenTransactions(groups)
+	if err != nil {
+		return err
+	}
 	return kclient.ForEach(s.env, len(groups), kclient.MaxInFlight, func(i int) error {
 		g := groups[i]
 		for _, part := range parts {

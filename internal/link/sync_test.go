@@ -259,3 +259,30 @@ func TestPendingOffsetsAreRequestedInParts(t *testing.T) {
 		t.Errorf("%d partitions were named, with the notes %v: %v", len(named), s.plan.Notes, err)
 	}
 }
+
+func TestOnlyGroupsBesideAnOpenTransactionAreAskedForEveryPartition(t *testing.T) {
+	const open, denied = 1, 2 // of three partitions of __consumer_offsets
+	var asked, want []string
+	s := scriptedSyncer(func(_ int32, req kmsg.Request, resp kmsg.Response) {
+		switch req := req.(type) {
+		case *kmsg.OffsetFetchRequest:
+			asked = append(asked, req.Group)
+		case *kmsg.ListOffsetsRequest:
+			partitions := []kmsg.ListOffsetsResponseTopicPartition{
+				{Offset: 9}, {Partition: open, Offset: 9 - int64(req.IsolationLevel)}, {Partition: denied, ErrorCode: kerr.TopicAuthorizationFailed.Code},
+			}
+			resp.(*kmsg.ListOffsetsResponse).Topics = []kmsg.ListOffsetsResponseTopic{{Topic: metadata.ConsumerOffsets, Partitions: partitions}}
+		}
+	}, nil)
+	s.source.topics[metadata.ConsumerOffsets] = &kclient.Topic{Name: metadata.ConsumerOffsets, Leaders: []int32{1, 1, 1}}
+	var groups []*kclient.Group
+	for _, id := range []string{"a", "b", "c", "d"} {
+		groups = append(groups, &kclient.Group{ID: id})
+		if metadata.GroupPartition(id, 3) != 0 {
+			want = append(want, id)
+		}
+	}
+	if err := s.findPendingOffsets(groups, []*metadata.Topic{{Name: "t"}}); err != nil || !slices.Equal(asked, want) {
+		t.Errorf("the groups %v were asked, want %v: %v", asked, want, err)
+	}
+}

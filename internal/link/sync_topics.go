@@ -44,7 +44,12 @@ func (s *syncer) syncTopics() error {
 	if s.mode == dryRun {
 		s.noteUnreachedSettings()
 	}
-	names := append(s.newTopics(), namesOf(s.followed)...)
+	due := where(s.followed, func(t *metadata.Topic) bool {
+		source := s.source.topics[t.Name]
+		return !s.brief || source.Err != nil || int(t.Partitions) != len(source.Leaders)
+	})
+	names := append(s.newTopics(), namesOf(due)...)
+	earlierNotes := len(s.plan.Notes)
 	settings, err := s.source.topicSettings(names)
 	if err != nil {
 		return err
@@ -69,6 +74,7 @@ func (s *syncer) syncTopics() error {
 		return nil
 	})
 	s.plan.Topics = planned
+	s.carryTopicNotes(earlierNotes)
 	return cmp.Or(failure, err)
 }
 

@@ -34,6 +34,8 @@ type FetchOptions struct {
 	kclient.FetchOptions
 	PartitionMaxBytes int32
 	MinBytes          int32
+	// Session, unless it is nil, spares the request and the response the partitions that have not changed.
+	Session *Session
 }
 
 // Fetched is one partition of a Fetch response.
@@ -42,6 +44,17 @@ type Fetched = kmsg.FetchResponseTopicPartition
 // Fetch reads partitions that have the same leader. It returns an entry for each position, which is nil if the response
 // lacks it, as a throttled one does. throttle is how long the broker's quota requires the caller to wait.
 func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetched []*Fetched, throttle time.Duration, err error) {
+	if options.Session != nil {
+		return options.Session.fetch(c, options, positions)
+	}
+	resp, err := kclient.Send[*kmsg.FetchResponse](c, positions[0].Leader, newRequest(options, positions))
+	if err != nil {
+		return nil, 0, err
+	}
+	return results(resp, positions)
+}
+
+func newRequest(options FetchOptions, positions []Position) *kmsg.FetchRequest {
 	req := options.Request()
 	req.MinBytes = options.MinBytes
 	backupwire.WantCompaction.Set(&req.UnknownTags)
@@ -55,10 +68,10 @@ func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetc
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, err := kclient.Send[*kmsg.FetchResponse](c, positions[0].Leader, req)
-	if err != nil {
-		return nil, 0, err
-	}
+	return req
+}
+
+func results(resp *kmsg.FetchResponse, positions []Position) (fetched []*Fetched, throttle time.Duration, err error) {
 	found := entries[Fetched]{}
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
@@ -66,10 +79,20 @@ func Fetch(c *kclient.Client, options FetchOptions, positions ...Position) (fetc
 			found.add(t.Topic, t.TopicID, t.Partitions[i].Partition, &t.Partitions[i])
 		}
 	}
-	for _, at := range positions {
-		fetched = append(fetched, found.of(at.Route))
+	fetched = make([]*Fetched, len(positions))
+	for i, at := range positions {
+		fetched[i] = found.of(at.Route)
 	}
 	return fetched, time.Duration(resp.ThrottleMillis) * time.Millisecond, kerr.ErrorForCode(resp.ErrorCode)
+}
+
+func recordBytes(fetched []*Fetched) (bytes int64) {
+	for _, p := range fetched {
+		if p != nil {
+			bytes += int64(len(p.RecordBatches))
+		}
+	}
+	return bytes
 }
 
 // Batches iterates over the verified batches of a fetched partition. They may have holes between them. An error, which

@@ -54,12 +54,7 @@ func (r *Reader) fetchOnce(c *kclient.Client, options FetchOptions, positions ..
 	options.PartitionMaxBytes = min(options.PartitionMaxBytes, options.MaxBytes)
 	began := c.Runtime.Now()
 	fetched, wait, err = Fetch(c, options, positions...)
-	now, bytes := c.Runtime.Now(), int64(0)
-	for _, p := range fetched {
-		if p != nil {
-			bytes += int64(len(p.RecordBatches))
-		}
-	}
+	now, bytes := c.Runtime.Now(), recordBytes(fetched)
 	c.Runtime.Lock()
 	defer c.Runtime.Unlock()
 	if r.sizes == nil {
