@@ -30,8 +30,8 @@ func (s *Server) checkNames(f *fault) error {
 	if !ok {
 		return fmt.Errorf("unknown topic %q; create it first", name)
 	}
-	if f.partition.Index >= topic.Partitions {
-		return fmt.Errorf("unknown partition %s: the topic has %s", f.Leader, plural.Count(topic.Partitions, "partition"))
+	if index := *cmp.Or(f.Partition, &f.partition.Index); index >= topic.Partitions {
+		return fmt.Errorf("unknown partition %s/%d: the topic has %s", name, index, plural.Count(topic.Partitions, "partition"))
 	}
 	return nil
 }

@@ -31,8 +31,8 @@ PAWL_CONTROL_TOKEN must have the values that pawl dev printed. ACTION is one of:
   list                                  show how often each fault was hit
   heal                                  end all faults, and wait until the cluster is healthy
 
---api, --topic and --client-id select the requests of delay, error and lose-response. Those faults and the outages last
-for --count or --duration, and otherwise until heal.`
+--api, --topic, --partition and --client-id select the requests of delay, error and lose-response. Those faults and the
+outages last for --count or --duration, and otherwise until heal.`
 
 // Command is `pawl fault`.
 func Command(a *cli.App) *cobra.Command {
@@ -43,6 +43,7 @@ func Command(a *cli.App) *cobra.Command {
 	fields.String("group", "", "group to rebalance")
 	fields.String("api", "", "select the requests of this API, such as Produce")
 	fields.String("topic", "", "select the requests for this topic")
+	fields.Int("partition", 0, "select the requests for the partition of --topic with this `index`")
 	fields.String("client-id", "", "select the requests with this client id")
 	fields.String("error", "", "Kafka error, such as NOT_ENOUGH_REPLICAS")
 	fields.String("delay", "", "`time` for which each request is held")

@@ -177,6 +177,68 @@ func TestErrorSparesOtherTopicsAndClients(t *testing.T) {
 	f.must(f.produce(client, "a"))
 }
 
+func TestErrorSparesOtherPartitions(t *testing.T) {
+	f := start(t, 1)
+	f.must(f.cluster.CreateTopic("c", 2))
+	for i, versions := range []*kversion.Versions{kversion.V2_8_0(), kversion.Stable()} { // topics by name, and by id
+		client := f.client(kgo.MaxVersions(versions), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(100*time.Millisecond), kgo.DisableIdempotentWrite())
+		f.must(client.ProduceSync(f.ctx, &kgo.Record{Topic: "c", Partition: 1}).FirstErr())
+		ordered := f.order(`{"fault":"error","api":"Produce","topic":"c","partition":0,"error":"TOPIC_AUTHORIZATION_FAILED"}`)
+		f.must(client.ProduceSync(f.ctx, &kgo.Record{Topic: "c", Partition: 1}).FirstErr())
+		if hits := f.hits(ordered); hits != 0 {
+			t.Errorf("a request for the other partition gave %d hits", hits)
+		}
+		for _, result := range client.ProduceSync(f.ctx, &kgo.Record{Topic: "c", Partition: 0}, &kgo.Record{Topic: "c", Partition: 1}) {
+			if (result.Err != nil) != (result.Record.Partition == 0) {
+				t.Errorf("partition %d: %v", result.Record.Partition, result.Err)
+			}
+		}
+		f.heal()
+		f.wantRecords("c", 3*(i+1)) // those for the other partition
+	}
+}
+
+func TestAPartlyRejectedTopicHasOneEntry(t *testing.T) {
+	f := start(t, 1)
+	f.must(f.cluster.CreateTopic("c", 2))
+	topic, _ := f.cluster.NewestImage().Topic("c")
+	f.order(`{"fault":"error","api":"Fetch","topic":"c","partition":1,"error":"NOT_LEADER_OR_FOLLOWER"}`)
+	for _, versions := range []*kversion.Versions{kversion.V2_8_0(), kversion.Stable()} {
+		client := f.client(kgo.MaxVersions(versions))
+		f.must(client.Ping(f.ctx))
+		_, err := kmsg.NewPtrMetadataRequest().RequestWith(f.ctx, client) // as any client learns the ids
+		f.must(err)
+		first, second := kmsg.NewFetchRequestTopicPartition(), kmsg.NewFetchRequestTopicPartition()
+		second.Partition = 1
+		req := kmsg.NewPtrFetchRequest()
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: "c", TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{first, second}}}
+		resp, err := req.RequestWith(f.ctx, client.SeedBrokers()[0])
+		f.must(err)
+		var got []string
+		for i, topic := range resp.Topics {
+			for _, p := range topic.Partitions {
+				got = append(got, fmt.Sprintf("entry %d, partition %d: %d", i, p.Partition, p.ErrorCode))
+			}
+		}
+		if want := []string{"entry 0, partition 0: 0", "entry 0, partition 1: 6"}; !reflect.DeepEqual(got, want) {
+			t.Errorf("version %d: got %q, want %q", resp.Version, got, want)
+		}
+	}
+}
+
+func TestEveryAPIWithPartitionsCanBeSelectedByThem(t *testing.T) {
+	for key := range int16(kmsg.MaxKey + 1) {
+		if !relay.NamesPartitions(kmsg.Key(key)) {
+			continue
+		}
+		topics, _ := reflect.TypeOf(kmsg.RequestForKey(key)).Elem().FieldByName("Topics")
+		partitions, _ := topics.Type.Elem().FieldByName("Partitions")
+		if _, ok := partitions.Type.Elem().FieldByName("Partition"); !ok {
+			t.Errorf("the partitions of %s have no field Partition", kmsg.NameForKey(key))
+		}
+	}
+}
+
 func TestErrorReachesAnIdleConsumer(t *testing.T) {
 	f := start(t, 1)
 	client := f.client(kgo.ConsumeTopics("a", "b"), kgo.FetchMaxWait(20*time.Millisecond))
@@ -294,6 +356,11 @@ var invalidFaults = map[string]string{
 	`{"fault":"kill","leader":"a"}`:                                        "TOPIC/PARTITION",
 	`{"fault":"kill","leader":"a/1"}`:                                      "unknown partition",
 	`{"fault":"kill","leader":"c/0"}`:                                      "unknown topic",
+	`{"fault":"lose-response","partition":0}`:                              "to select a partition",
+	`{"fault":"lose-response","topic":"a","partition":-1}`:                 "want at least 0",
+	`{"fault":"lose-response","topic":"a","partition":1}`:                  "unknown partition a/1",
+	`{"fault":"lose-response","topic":"a","partition":"0"}`:                "must have the type",
+	`{"fault":"lose-response","api":"Metadata","topic":"a","partition":0}`: "cannot be selected by partition",
 	`{"fault":"delay"}`:                                                    "needs a value",
 	`{"fault":"delay","delay":"-1s"}`:                                      "want 1ms to 24h",
 	`{"fault":"lose-response","topic":""}`:                                 "empty topic",
@@ -342,7 +409,7 @@ func FuzzAcceptedFaultIsComplete(f *testing.F) {
 			return
 		}
 		printed, _ := json.Marshal(parsed.spec)
-		if again, err := parseFault(printed); err != nil || again.spec != parsed.spec {
+		if again, err := parseFault(printed); err != nil || !reflect.DeepEqual(again.spec, parsed.spec) {
 			t.Errorf("%s became %s: %v", body, printed, err)
 		}
 	})

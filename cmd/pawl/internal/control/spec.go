@@ -27,6 +27,7 @@ type spec struct {
 	Group       string `json:"group,omitempty"`
 	API         string `json:"api,omitempty"`
 	Topic       string `json:"topic,omitempty"`
+	Partition   *int32 `json:"partition,omitempty"` // of Topic
 	ClientID    string `json:"client_id,omitempty"`
 	Error       string `json:"error,omitempty"`
 	Delay       string `json:"delay,omitempty"`
@@ -44,7 +45,7 @@ type kind struct {
 	service localcluster.Service
 }
 
-const nodeFields, limitFields, selectorFields = "node leader coordinator", "count duration", "topic client_id " + limitFields
+const nodeFields, limitFields, selectorFields = "node leader coordinator", "count duration", "topic partition client_id " + limitFields
 
 var kinds = map[string]kind{
 	"kill":            {optional: nodeFields, onNode: (*Server).kill},
@@ -112,7 +113,9 @@ func (k kind) checkFields(fields map[string]any) error {
 			return fmt.Errorf("does not take %q, only %s", name, strings.Join(allowed, ", "))
 		case fields[name] == nil || fields[name] == "":
 			return fmt.Errorf("has an empty %s", name)
-		case isNumber && number < 1:
+		case isNumber && name == "partition" && number < 0:
+			return fmt.Errorf("has partition %v, want at least 0", number)
+		case isNumber && name != "partition" && number < 1:
 			return fmt.Errorf("has %s %v, want at least 1", name, number)
 		}
 	}
@@ -120,6 +123,9 @@ func (k kind) checkFields(fields map[string]any) error {
 		if fields[name] == nil {
 			return fmt.Errorf("needs a value for %q", name)
 		}
+	}
+	if fields["partition"] != nil && fields["topic"] == nil {
+		return errors.New(`needs a value for "topic" to select a partition`)
 	}
 	if k.onNode != nil && len(fields) != 1 {
 		return fmt.Errorf("needs exactly one of %s", strings.Join(allowed, ", "))
@@ -149,6 +155,9 @@ func (f *fault) parseAPI() (err error) {
 	}
 	if f.Topic != "" && !relay.NamesTopics(f.key) {
 		return fmt.Errorf("%s requests cannot be selected by topic", f.key.Name())
+	}
+	if f.Partition != nil && !relay.NamesPartitions(f.key) {
+		return fmt.Errorf("%s requests cannot be selected by partition", f.key.Name())
 	}
 	if f.Error != "" {
 		f.err, err = lookupError(f.key, f.Error)

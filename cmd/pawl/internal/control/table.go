@@ -122,15 +122,17 @@ func (t *table) decide(r *relay.Request) relay.Action {
 		return relay.Pass
 	}
 	if f := hit(relay.Reject); f != nil {
-		r.RejectWith, r.RejectTopic = f.err, f.Topic
+		r.RejectWith, r.RejectTopic, r.RejectPartition = f.err, f.Topic, f.Partition
 		return relay.Reject
 	}
 	return relay.Pass
 }
 
 func (f *fault) selects(r *relay.Request) bool {
+	partitions, hasTopic := r.Topics[f.Topic]
 	return r.Time >= f.start &&
 		(f.API == "" || r.Key == f.key) &&
-		(f.Topic == "" || r.Topics[f.Topic]) &&
+		(f.Topic == "" || hasTopic) &&
+		(f.Partition == nil || slices.Contains(partitions, *f.Partition)) &&
 		(f.ClientID == "" || r.ClientID == f.ClientID)
 }

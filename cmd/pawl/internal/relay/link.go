@@ -33,7 +33,7 @@ type link struct {
 	end     context.CancelFunc
 	pending map[int32]*Request // by correlation id; guarded by Relay.mu
 
-	shareTopics map[string]bool // of its share session; guarded by Relay.mu
+	shareTopics map[string][]int32 // of its share session; guarded by Relay.mu
 }
 
 // start relays between conn and broker in the background. It closes both when either of them or ctx ends.

@@ -42,7 +42,7 @@ const (
 type Request struct {
 	Client    *Client
 	ClientID  string
-	Topics    map[string]bool // see NamesTopics; only a rule may read it
+	Topics    map[string][]int32 // with their partitions; see NamesTopics; only a rule may read it
 	Key       kmsg.Key
 	Kind      Kind
 	State     State
@@ -64,9 +64,11 @@ type Request struct {
 	Batches  [][]byte
 
 	// A rule may set these. RejectWith replaces Rejection, and RejectTopic spares the other topics where the API allows.
-	RejectWith  *kerr.Error
-	RejectTopic string
-	Tag         any // for the rule's own use
+	// RejectPartition likewise spares the other partitions of that topic.
+	RejectWith      *kerr.Error
+	RejectTopic     string
+	RejectPartition *int32
+	Tag             any // for the rule's own use
 
 	version   int16
 	rejection *rejection // or nil
