@@ -1,19 +1,26 @@
-"""A pytest plugin with the fixture `pawl`: a cluster of three nodes whose faults a test orders."""
+"""A pytest plugin with the fixtures `pawl` and `shared_pawl`: clusters of three nodes whose faults a test orders."""
 
 import json
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
-from contextlib import closing
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from typing import Any
 
 import pytest
 
-__all__ = ["Pawl", "pawl"]
+__all__ = ["Pawl", "pawl", "shared_pawl"]
 
 _INSTALL = "Build it with `make install PREFIX=~/.local` in pawl's source, and put ~/.local/bin first on the PATH."
+
+Settings = Mapping[str, str | int | float]
+
+
+def _flags(flag: str, settings: Settings) -> list[str]:
+    texts = {key: str(value).lower() if isinstance(value, bool) else value for key, value in settings.items()}
+    return [f"{flag}={key}={text}" for key, text in texts.items()]
 
 
 class Pawl:
@@ -25,15 +32,18 @@ class Pawl:
         self.proxy: str = ready["proxy"]
         self._control: str = ready["control"].removeprefix("http://")
         self._token: str = ready["token"]
+        self._needs_healing = False
 
-    def create_topic(self, name: str, partitions: int = 1) -> None:
+    def create_topic(self, name: str, partitions: int = 1, configs: Settings | None = None) -> None:
+        """Creates a topic. `configs` has topic configs, such as {"cleanup.policy": "compact"}."""
         command = ["pawl", "topic", "create", name, "--partitions", str(partitions), "--brokers", self.brokers]
         # The user's client settings are for another cluster.
         env = {key: value for key, value in os.environ.items() if not key.startswith("PAWL_")}
-        subprocess.run(command, env=env, check=True)
+        subprocess.run([*command, *_flags("--config", configs or {})], env=env, check=True)
 
     def fault(self, name: str, **fields: str | int) -> int:
         """Returns the id of a fault once it is in force."""
+        self._needs_healing = True
         return int(self._call("POST", "/faults", json.dumps({"fault": name, **fields}))["id"])
 
     def hits(self, fault: int) -> int:
@@ -43,6 +53,7 @@ class Pawl:
     def heal(self) -> None:
         """Ends all faults, and waits until the cluster is healthy."""
         self._call("POST", "/heal")
+        self._needs_healing = False
 
     def _call(self, method: str, path: str, body: str | None = None) -> dict[str, Any]:
         with closing(HTTPConnection(self._control, timeout=300)) as connection:
@@ -62,14 +73,14 @@ def _explain_failed_start(program: str) -> str:
     return f"`{program} dev --control` did not start a cluster. Its standard error has the cause."
 
 
-@pytest.fixture
-def pawl() -> Iterator[Pawl]:
-    """A new cluster of three nodes whose faults the test orders. It needs pawl 0.9.0 or later on the PATH."""
+@contextmanager
+def _start(config: pytest.Config, overrides: Settings) -> Iterator[Pawl]:
     program = shutil.which("pawl")
     if program is None:
         pytest.fail(f"The fixture needs the program pawl, which is not on the PATH. {_INSTALL}", pytrace=False)
     # The pipe on standard input closes even if this process is killed, and that stops the cluster.
     command = [program, "dev", "--control", "--json", "--watch-stdin"]
+    command += [f"--set={line}" for line in config.getini("pawl_settings")] + _flags("--set", overrides)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         try:
@@ -79,3 +90,44 @@ def pawl() -> Iterator[Pawl]:
             yield Pawl(json.loads(ready))
         finally:
             process.terminate()  # a forked child may still hold the pipe
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("pawl_settings", "broker settings of every pawl cluster, one key=value per line", type="linelist")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "pawl_settings(dict): broker settings for the cluster of the fixture pawl")
+
+
+@pytest.fixture
+def pawl(request: pytest.FixtureRequest) -> Iterator[Pawl]:
+    """A new cluster of three nodes whose faults the test orders. It needs pawl 0.9.0 or later on the PATH."""
+    settings: dict[str, str | int | float] = {}
+    for mark in request.node.iter_markers("pawl_settings"):  # the closest comes first
+        if mark.kwargs or len(mark.args) != 1 or not isinstance(mark.args[0], Mapping):
+            pytest.fail('The mark pawl_settings takes one dict, such as {"num.partitions": 3}.', pytrace=False)
+        settings = {**mark.args[0], **settings}
+    with _start(request.config, settings) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def shared_pawl(pytestconfig: pytest.Config) -> Iterator[Pawl]:
+    """One cluster for the whole session. Its faults end after each test that uses it, and its data remains."""
+    with _start(pytestconfig, {}) as cluster:
+        yield cluster
+
+
+@pytest.fixture(autouse=True)
+def _heal_shared_pawl(request: pytest.FixtureRequest) -> Iterator[None]:
+    if "shared_pawl" not in request.fixturenames:
+        yield
+        return
+    if "pawl" not in request.fixturenames and request.node.get_closest_marker("pawl_settings"):
+        advice = "Use the fixture pawl, or the option pawl_settings in pytest's configuration file."
+        pytest.fail(f"The mark pawl_settings cannot change the cluster of shared_pawl. {advice}", pytrace=False)
+    cluster: Pawl = request.getfixturevalue("shared_pawl")
+    yield
+    if cluster._needs_healing:
+        cluster.heal()

@@ -75,6 +75,69 @@ def test_client_settings_of_another_cluster(programs: Path, tmp_path: Path, monk
     assert " 1 passed in " in run_project(programs, tmp_path, "test_topic.py")
 
 
+SHARING_TESTS = """
+import subprocess
+
+import pytest
+
+
+def cli(cluster, line):
+    command = ["pawl", *line.split(), "--brokers", cluster.brokers]
+    return subprocess.run(command, input="record", capture_output=True, text=True)
+
+
+@pytest.fixture(scope="session")
+def orders(shared_pawl):
+    shared_pawl.create_topic("orders", 2, {"retention.ms": 123456789, "unclean.leader.election.enable": True})
+    return shared_pawl
+
+
+def test_fault_of_one_partition(orders):
+    orders.fault("error", api="Produce", topic="orders", partition=0, error="INVALID_RECORD")
+    assert cli(orders, "produce orders --partition 0").returncode != 0
+    assert cli(orders, "produce orders --partition 1").returncode == 0
+
+
+def test_data_remains_and_the_fault_has_ended(orders):
+    assert cli(orders, "produce orders --partition 0").returncode == 0
+    assert cli(orders, "consume orders --until-end").stdout.count("record") == 2
+
+
+def test_topic_configs_and_settings_of_the_file(orders):
+    described = cli(orders, "topic describe orders").stdout
+    assert "retention.ms=123456789" in described
+    assert "unclean.leader.election.enable=true" in described
+    assert "partitions 4" in cli(orders, "topic create default").stdout
+
+
+@pytest.mark.pawl_settings({"num.partitions": 5})
+def test_mark_overrides_the_file(pawl):
+    assert "partitions 5" in cli(pawl, "topic create default").stdout
+"""
+
+
+def test_shared_cluster_settings_and_configs(programs: Path, tmp_path: Path) -> None:
+    (tmp_path / "pytest.ini").write_text("[pytest]\npawl_settings =\n    num.partitions=4\n")
+    (tmp_path / "test_sharing.py").write_text(SHARING_TESTS)
+    assert " 4 passed in " in run_project(programs, tmp_path, "--strict-markers", "test_sharing.py")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "fixture", "message"),
+    [
+        ('{"num.partitions": 5}', "shared_pawl", "cannot change the cluster of shared_pawl"),
+        ('"num.partitions=5"', "pawl", "takes one dict"),
+        ('{"num.partitons": 5}', "pawl", "num.partitions"),
+    ],
+)
+def test_settings_that_cannot_apply(programs: Path, tmp_path: Path, arguments: str, fixture: str, message: str) -> None:
+    test = f"import pytest\n@pytest.mark.pawl_settings({arguments})\ndef test_marked({fixture}): pass"
+    (tmp_path / "test_marked.py").write_text(test)
+    output = run_project(programs, tmp_path, "test_marked.py")
+    assert " 1 error in " in output
+    assert message in output
+
+
 def test_install_from_a_git_url(tmp_path: Path) -> None:
     repository, project = tmp_path / "repository", tmp_path / "project"
     shutil.copytree(PLUGIN, repository / PLUGIN.relative_to(SOURCE))  # a clone would lack uncommitted changes
