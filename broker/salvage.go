@@ -2,12 +2,12 @@ package broker
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"path"
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -17,10 +17,10 @@ import (
 // that is, rebuilt from its intact records, it adds the command that does so.
 func adviseSalvage(res job.Result, dir string) error {
 	if j, ok := res.Job.(job.Recover); ok && !j.Salvage && storage.Salvageable(res.Err) {
-		return fmt.Errorf("%w; to rebuild a corrupt directory from its intact records, run: pawl recover logs --data-dir %s", res.Err, dir)
+		return advice.Errorf("%w; to rebuild a corrupt directory from its intact records, run: `pawl recover logs --data-dir %s`", res.Err, dir)
 	}
 	if errors.Is(res.Err, journaldir.ErrUnmounted) {
-		return fmt.Errorf("%w; if it is lost, run: pawl recover logs --data-dir %s", res.Err, dir)
+		return advice.Errorf("%w; if it is lost, run: `pawl recover logs --data-dir %s`", res.Err, dir)
 	}
 	return res.Err
 }

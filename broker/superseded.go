@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/quorum"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -28,7 +29,7 @@ var (
 func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
 	if n.Image().PartitionCount() > 0 {
 		assert.Reached("broker: stopped by a recovered quorum")
-		n.stop(fmt.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run pawl recover quorum --rejoin --data-dir %s and start again; "+
+		n.stop(advice.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run `pawl recover quorum --rejoin --data-dir %s` and start again; "+
 			"if the recovery was a mistake, stop node %d first and start this node unchanged", ErrSuperseded, s.Node, n.cfg.DataDir, s.Node))
 		return
 	}

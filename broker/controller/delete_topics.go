@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
@@ -103,7 +104,7 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 	return Result{Records: d.records, Response: resp}
 }
 
-var errNeedsReset = fmt.Errorf("%w: %s holds the schema registry, whose ids would be issued again; to reset it, run pawl topic delete %[2]s --force",
+var errNeedsReset = advice.Errorf("%w: %s holds the schema registry, whose ids would be issued again; to reset it, run `pawl topic delete %[2]s --force`",
 	metadata.ErrPolicyViolation, metadata.Schemas)
 
 var errTopicRepeated = fmt.Errorf("%w: the topic occurs more than once in the request", metadata.ErrInvalidRequest)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -55,12 +56,12 @@ func (d *draft) checkFactor(t *metadata.Topic, from, to int) error {
 		return err
 	}
 	minFactor, reason := d.image.MinISRFor(t.Configs, to), "its min.insync.replicas"
-	advice := fmt.Sprintf("; first run pawl topic config %s --set min.insync.replicas=%d", t.Name, to)
+	remedy := advice.Sprintf("; first run `pawl topic config %s --set min.insync.replicas=%d`", t.Name, to)
 	if metadata.IsInternal(t.Name) {
-		minFactor, reason, advice = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to", ""
+		minFactor, reason, remedy = internalReplicationFactor(d.image, d.brokerConfig(), t.Name), "the factor that it would grow back to", ""
 	}
 	if to < min(minFactor, from) {
-		return fmt.Errorf("%w: %d for %s is below %s, %d%s", metadata.ErrInvalidReplicationFactor, to, t.Name, reason, minFactor, advice)
+		return fmt.Errorf("%w: %d for %s is below %s, %d%s", metadata.ErrInvalidReplicationFactor, to, t.Name, reason, minFactor, remedy)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -56,7 +57,7 @@ func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impa
 	effects := c.defaultsEffects(before, s.image, now)
 	for _, e := range effects {
 		if e.Kind == impact.Unreadable && e.Setting != "" {
-			return nil, fmt.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run pawl cluster config %s, or else set the value that you want",
+			return nil, advice.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run `pawl cluster config %v`, or else set the value that you want",
 				metadata.ErrInvalidRequest, node, e, keepDefault(e))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // UpdateFeatures
@@ -113,7 +114,7 @@ func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error
 		if !exists || !becomesReserved {
 			return nil
 		}
-		return fmt.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run pawl topic delete %[5]s --force",
+		return advice.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run `pawl topic delete %[5]s --force`",
 			metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, subject, topic)
 	}
 	return cmp.Or(

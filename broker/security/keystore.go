@@ -18,6 +18,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // store decodes a key store or trust store. The caller sets the first group of fields, and decode fills in
@@ -66,7 +68,7 @@ var (
 
 // shellPath returns the store's path with a suffix, quoted for a shell.
 func (s *store) shellPath(suffix string) string {
-	return "'" + strings.ReplaceAll(cmp.Or(s.path, "FILE")+suffix, "'", `'\''`) + "'"
+	return advice.Quote(cmp.Or(s.path, "FILE") + suffix)
 }
 
 // withKeytoolHint adds to err the keytool command, ending in options, that writes a

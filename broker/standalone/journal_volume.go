@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/internal/journaldir/osmount"
 	"github.com/pawlbroker/pawl/storage"
@@ -134,7 +135,7 @@ func (c *Config) checkAllJournals(dirs []dataDir) error {
 			continue
 		}
 		if damage := storage.CheckJournalVolume(d.files); damage != nil {
-			return fmt.Errorf("%s: %w; to rebuild the logs from their intact records, run: pawl recover logs --data-dir %s",
+			return advice.Errorf("%s: %w; to rebuild the logs from their intact records, run: `pawl recover logs --data-dir %s`",
 				d.Path, damage, strings.Join(c.dirPaths(), ","))
 		}
 	}

@@ -1,8 +1,7 @@
-// Package advice is the structure of what health tells an operator to do.
+// Package advice formats what pawl tells a user to do, with commands that are safe to paste into a shell.
 package advice
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -19,14 +18,14 @@ type Part struct {
 	Command bool   `json:"command,omitempty"`
 }
 
-// New returns advice with one step, formatted as by fmt.Sprintf. Backquotes in format enclose a command. Those in args
-// are ordinary text.
+// New returns advice with one step, formatted as by Errorf. Backquotes in args are ordinary text.
 func New(format string, args ...any) Advice {
-	const delimiter = "\x00" // occurs in no topic name or path
 	var step Step
-	for i, text := range strings.Split(fmt.Sprintf(strings.ReplaceAll(format, "`", delimiter), args...), delimiter) {
-		if text != "" {
-			step = append(step, Part{Text: text, Command: i%2 == 1})
+	for i, text := range split(format) {
+		if i%2 == 1 {
+			step = append(step, Part{Text: formatCommand(text, args), Command: true})
+		} else if text = errorf(text, args).Error(); text != "" {
+			step = append(step, Part{Text: text})
 		}
 	}
 	return Advice{step}

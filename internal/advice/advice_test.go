@@ -1,6 +1,8 @@
 package advice
 
 import (
+	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -18,5 +20,21 @@ func TestOnlyTheFormatMakesStepsAndCommands(t *testing.T) {
 	}
 	if got := first.Join(nil).String(); got != "check a; if `b`" {
 		t.Errorf("the first advice has become %q", got)
+	}
+}
+
+func TestCommandsQuoteTheirNames(t *testing.T) {
+	for want, got := range map[string]string{
+		"a b: run pawl x 'a b' 2 --to a,b":      Sprintf("%s: run `pawl x %[1]s %d --to %s`", "a b", 2, "a,b"),
+		"pawl x --to 3 -- -a 0, 1.5% of it":     Sprintf("`pawl x %s 0 --to %d`, %.1f%% of it", "-a", 3, 1.5),
+		"pawl x t --set 'k=a b' --set 'k=%d;'":  Sprintf("`pawl x %s %s --set k=%s`", "t", []string{"--set", "k=a b"}, "%d;"),
+		`pawl x $'a\n\047' $'a\\0b' '' '=a' a=`: Sprintf("`pawl x %s %s %s %s %s`", "a\n'", "a\x00b", "", "=a", "a="),
+	} {
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	if err := Errorf("%w; run `pawl x %s`", io.EOF, "a"); !errors.Is(err, io.EOF) || err.Error() != "EOF; run pawl x a" {
+		t.Errorf("got %v", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -99,7 +100,7 @@ func abandonAdvice(topics []string) string {
 	if len(topics) == 0 {
 		return "restore another backup"
 	}
-	return fmt.Sprintf("the restore cannot finish: remove each incomplete topic (%s), as with pawl topic delete %s, and restore another backup",
+	return advice.Sprintf("the restore cannot finish: remove each incomplete topic (%s), as with `pawl topic delete %s`, and restore another backup",
 		strings.Join(topics, ", "), topics[0])
 }
 

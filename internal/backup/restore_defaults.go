@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 )
 
@@ -128,7 +129,7 @@ func (r *restoration) defaultsWarnings() (warnings []string) {
 	for _, name := range r.manifest.TopicDefaults.names() {
 		changed := slices.DeleteFunc(slices.Clone(missing), func(t *TopicPlan) bool { return t.otherDefaults[name] == "" })
 		if len(changed) > 0 && !slices.ContainsFunc(clustermeta.BrokerDefaults(name), isAdded) {
-			warnings = append(warnings, fmt.Sprintf("%s changes from %s to this cluster's default of %s in %d of the topics, such as %s; to keep it, add --set %[1]s=%[2]s",
+			warnings = append(warnings, advice.Sprintf("%s changes from %s to this cluster's default of %s in %d of the topics, such as %s; to keep it, add `--set %[1]s=%[2]s`",
 				name, r.manifest.TopicDefaults[name], changed[0].otherDefaults[name], len(changed), changed[0].Name))
 		}
 	}

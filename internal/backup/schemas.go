@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -196,8 +197,8 @@ func (r *restoration) countRestoredSchemas() int {
 
 func (r *restoration) schemaWarnings() (warnings []string) {
 	for _, v := range r.stayDeleted {
-		warnings = append(warnings, fmt.Sprintf("not restored: version %d of subject %q, which is soft-deleted here; "+
-			"to bring it back, run pawl schema delete %[2]q --version %[1]d --permanent, and repeat the restore", v.Version, v.Subject))
+		warnings = append(warnings, advice.Sprintf("not restored: version %d of subject %q, which is soft-deleted here; "+
+			"to bring it back, run `pawl schema delete %[2]s --version %[1]d --permanent`, and repeat the restore", v.Version, v.Subject))
 	}
 	return warnings
 }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // maxExamples is how many of a list of like things are named.
@@ -12,7 +14,7 @@ const maxExamples = 5
 
 // Note returns a remark without a Kind, for Summary. Its sentence names the subject.
 func Note(subject, format string, args ...any) Effect {
-	return Effect{Subject: subject, Reason: fmt.Sprintf(format, args...)}
+	return Effect{Subject: subject, Reason: advice.Sprintf(format, args...)}
 }
 
 // Summary returns lines for a person to read. Unless the effects are few, those that differ only in their subjects and

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
@@ -28,15 +29,15 @@ const externalRegistryTopic = "_schemas"
 // checkExternalRegistry blocks a promotion until this cluster has every version of a separate registry, with its id.
 // Periodic rounds check that too whenever either registry has changed, since a failover has no last round.
 func (s *syncer) checkExternalRegistry() error {
-	advice := "copy them with pawl schema import"
+	remedy := "copy them with pawl schema import"
 	if !s.watching {
-		advice += fmt.Sprintf(", or keep that registry and run pawl link update %s --skip %s", s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
+		remedy += advice.Sprintf(", or keep that registry and run `pawl link update %s --skip %s`", s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
 	}
 	switch {
 	case s.mode == finalSync, s.source.topics[externalRegistryTopic] == nil: // the topic may only be hidden
-		return s.compareExternalRegistry(advice)
+		return s.compareExternalRegistry(remedy)
 	case s.mode == dryRun && !s.watching:
-		s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, advice)
+		s.note(partSchemas, "promotion needs those of the separate registry in topic %s: %s", externalRegistryTopic, remedy)
 		return nil
 	}
 	ends, first := s.readRegistryEnds(externalRegistryTopic), len(s.plan.Notes)
@@ -46,7 +47,7 @@ func (s *syncer) checkExternalRegistry() error {
 		}
 		return nil
 	}
-	err := s.compareExternalRegistry(advice)
+	err := s.compareExternalRegistry(remedy)
 	if err == nil {
 		s.memory.externalSchemas, s.memory.externalNotes = ends, slices.Clone(s.plan.Notes[first:])
 	}

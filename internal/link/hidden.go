@@ -80,7 +80,7 @@ func (s *syncer) guessHiddenTopics() (names []string, err error) {
 		}
 		if isDenied(topics[name].Err) {
 			s.blockPromotion(subject, "may match topics that the source hides from the link: grant Describe there on all topics that begin with %q, "+
-				"or give the exact names with pawl link update %s --topic", probes[subject], s.link.Name)
+				"or give the exact names with `pawl link update %s --topic NAME`", probes[subject], s.link.Name)
 		}
 	}
 	return names, nil
@@ -104,7 +104,7 @@ func (s *syncer) findHiddenGroups() error {
 		}
 		if slices.ContainsFunc(resp.Groups, func(g kmsg.DescribeGroupsResponseGroup) bool { return isDenied(kerr.ErrorForCode(g.ErrorCode)) }) {
 			s.blockPromotion("pattern "+pattern, "may match groups that the source hides from the link: grant Describe there on the cluster and the groups, "+
-				"or give the exact names with pawl link update %s --group", s.link.Name)
+				"or give the exact names with `pawl link update %s --group NAME`", s.link.Name)
 		}
 	}
 	return nil

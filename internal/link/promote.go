@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -118,7 +119,7 @@ func abridge(lines []string) []string {
 }
 
 func (p *promoter) block(format string, args ...any) {
-	p.result.Blockers = append(p.result.Blockers, fmt.Sprintf(format, args...))
+	p.result.Blockers = append(p.result.Blockers, advice.Sprintf(format, args...))
 }
 
 func (p *promoter) blocked() bool { return len(p.result.Blockers) > 0 }
@@ -133,7 +134,7 @@ func (p *promoter) choose(image metadata.Image, names []string) error {
 		}
 	}
 	if p.link.State == metadata.LinkPaused {
-		p.block("the link is paused; run pawl link resume %s", p.link.Name)
+		p.block("the link is paused; run `pawl link resume %s`", p.link.Name)
 	}
 	for t := range image.Mirrors(p.link.ID) {
 		switch state := t.Mirror.State; {
@@ -145,7 +146,7 @@ func (p *promoter) choose(image metadata.Image, names []string) error {
 				p.block("topic %s has already failed over", t.Name)
 			} else {
 				p.result.Notes = append(p.result.Notes, Note{Subject: "topic " + t.Name,
-					Text: "has failed over, so it is not checked and may lack records of the source: see pawl link verify " + p.link.Name})
+					Text: advice.Sprintf("has failed over, so it is not checked and may lack records of the source: see `pawl link verify %s`", p.link.Name)})
 			}
 		case state == metadata.MirrorPromoted:
 			p.result.Topics = append(p.result.Topics, t.Name)

@@ -6,12 +6,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
@@ -120,7 +122,7 @@ func (s *syncer) watchPromoted() error {
 
 // ReadAdvice tells how to read a partition of the source from an offset on.
 func (s Spec) ReadAdvice(p kclient.TopicPartition, from int64) string {
-	return fmt.Sprintf("read what is missing there, logged in to the source if it needs that, with pawl consume %s --partition %d --from %d --brokers %s",
+	return advice.Sprintf("read what is missing there, logged in to the source if it needs that, with `pawl consume %s --partition %d --from %d --brokers %s`",
 		p.Topic, p.Partition, from, strings.Join(s.Bootstrap, ","))
 }
 
@@ -182,9 +184,9 @@ func (s *syncer) findLostOffsets(groups []*kclient.Group, topics []*metadata.Top
 				continue
 			}
 			if at := s.positionOf(g, o, int64(state.End)); state.Offsets.has(at) {
-				s.record(Note{Subject: "group " + g.ID, Blocking: !hasMembers[g.ID], Text: fmt.Sprintf("has no offset of the promoted partition %v here, and %d on the source: "+
-					"to continue from there, run %s; to do without it, run pawl link update %s --exclude-group %s",
-					o.TopicPartition, at.offset, seekCommand(g.ID, o.TopicPartition, at.offset), s.link.Name, exactPattern(g.ID))})
+				s.record(Note{Subject: "group " + g.ID, Blocking: !hasMembers[g.ID], Text: advice.Sprintf("has no offset of the promoted partition %v here, and %d on the source: "+
+					"to continue from there, run %s; to do without it, run `pawl link update %s --exclude-group %s`",
+					o.TopicPartition, at.offset, seekCommand(g.ID, o.TopicPartition, at.offset), s.link.Name, regexp.QuoteMeta(g.ID))})
 			}
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
@@ -113,16 +112,6 @@ func compilePatterns(valid ...string) (p patterns) {
 
 func (p patterns) match(name string) bool {
 	return slices.ContainsFunc(p, func(re *regexp.Regexp) bool { return slices.Equal(re.FindStringIndex(name), []int{0, len(name)}) })
-}
-
-// exactPattern returns a shell word for the pattern that matches only name. As a pattern, a.b would match a-b too.
-func exactPattern(name string) string { return shellWord(regexp.QuoteMeta(name)) }
-
-func shellWord(text string) string {
-	if metadata.ValidateTopicName(text) == nil {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // selector returns the test of a spec's patterns for topics or groups.

@@ -36,11 +36,3 @@ func FuzzParseSpec(f *testing.F) {
 		}
 	})
 }
-
-func TestAdvisedPatternMatchesOnlyItsGroup(t *testing.T) {
-	for name, want := range map[string]string{"a-b": "a-b", "a.b": `'a\.b'`, "it's (x)": `'it'\''s \(x\)'`} {
-		if got := exactPattern(name); got != want {
-			t.Errorf("%s: got %s, want %s", name, got, want)
-		}
-	}
-}

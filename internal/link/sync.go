@@ -11,6 +11,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -188,11 +189,11 @@ func (s *syncer) optional(part, permission string, copyPart func() error) error 
 }
 
 func (s *syncer) note(subject, format string, args ...any) {
-	s.addNote(Note{Subject: subject, Text: fmt.Sprintf(format, args...)})
+	s.addNote(Note{Subject: subject, Text: advice.Sprintf(format, args...)})
 }
 
 func (s *syncer) block(subject, format string, args ...any) {
-	s.addNote(Note{Subject: subject, Text: fmt.Sprintf(format, args...), Blocking: true})
+	s.addNote(Note{Subject: subject, Text: advice.Sprintf(format, args...), Blocking: true})
 }
 
 // blockPromotion is block for what does not prevent the link's creation.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
@@ -85,9 +87,9 @@ func (s *syncer) noteLocalOffsets(groups, local []*kclient.Group) {
 			case g.State != "Empty":
 				s.note("group "+g.ID, "has members, and offsets of %s only here", o.Topic)
 			default:
-				s.addNote(Note{Subject: "group " + g.ID, Blocking: s.mode == finalSync, Text: fmt.Sprintf("has offsets of %s only here, which prevents the promotion: "+
-					"to continue from them, run pawl link update %s --exclude-group %s; if they are from a trial read, or were deleted on the source, run pawl group delete %s --topic %[1]s",
-					o.Topic, s.link.Name, exactPattern(g.ID), shellWord(g.ID))})
+				s.addNote(Note{Subject: "group " + g.ID, Blocking: s.mode == finalSync, Text: advice.Sprintf("has offsets of %s only here, which prevents the promotion: "+
+					"to continue from them, run `pawl link update %s --exclude-group %s`; if they are from a trial read, or were deleted on the source, run `pawl group delete %s --topic %[1]s`",
+					o.Topic, s.link.Name, regexp.QuoteMeta(g.ID), g.ID)})
 			}
 		}
 	}
@@ -262,8 +264,8 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 	switch behind := slices.IndexFunc(differing, func(o kclient.GroupOffset) bool { return local[o.TopicPartition].Offset <= o.Offset }); {
 	case len(differing) == 0:
 	case !hasMembers:
-		s.block(subject, "%s, since a client has committed here: if the application has moved, run pawl link update %s --exclude-group %s; "+
-			"otherwise run %s", describe(differing[0]), s.link.Name, exactPattern(g.ID), s.resetAdvice(g, differing[0]))
+		s.block(subject, "%s, since a client has committed here: if the application has moved, run `pawl link update %s --exclude-group %s`; "+
+			"otherwise run %s", describe(differing[0]), s.link.Name, regexp.QuoteMeta(g.ID), s.resetAdvice(g, differing[0]))
 	case behind >= 0:
 		s.block(subject, "has members here, and %s: stop them, or use --exclude-group", describe(differing[behind]))
 	default:
@@ -275,15 +277,15 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 // resetAdvice tells how to return a group to an offset of the source, and keep its offsets in other topics.
 func (s *syncer) resetAdvice(g *kclient.Group, o kclient.GroupOffset) string {
 	if g.Type != kclient.Share {
-		return fmt.Sprintf("pawl group delete %s --topic %s, and the link copies its offsets of that topic again", shellWord(g.ID), o.Topic)
+		return advice.Sprintf("`pawl group delete %s --topic %s`, and the link copies its offsets of that topic again", g.ID, o.Topic)
 	}
 	// The link may write to a share group again only once all of it is deleted.
 	if scope := s.topicScope(); len(scope.released)+len(scope.ownTopics) == 0 {
-		return fmt.Sprintf("pawl group delete %s, and the link copies its offsets again", shellWord(g.ID))
+		return advice.Sprintf("`pawl group delete %s`, and the link copies its offsets again", g.ID)
 	}
 	return seekCommand(g.ID, o.TopicPartition, o.Offset)
 }
 
 func seekCommand(group string, p kclient.TopicPartition, offset int64) string {
-	return fmt.Sprintf("pawl group seek %s --topic %s --partition %d --to %d", shellWord(group), p.Topic, p.Partition, offset)
+	return advice.Sprintf("`pawl group seek %s --topic %s --partition %d --to %d`", group, p.Topic, p.Partition, offset)
 }

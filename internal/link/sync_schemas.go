@@ -106,7 +106,7 @@ func (s *syncer) compareDeletion(name string, version int32, d deletion, recopy 
 		s.note(subject, "was deleted on the source, which the link does not follow")
 	default:
 		s.blockPromotion(subject, "is soft-deleted here, but not on the source, so producers cannot look it up: "+
-			"run pawl schema delete %s --version %d --permanent, and %s; or use --skip schemas", name, version, recopy)
+			"run `pawl schema delete %s --version %d --permanent`, and %s; or use --skip schemas", name, version, recopy)
 	}
 }
 

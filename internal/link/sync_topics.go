@@ -89,7 +89,7 @@ func (s *syncer) noteUnreachedSettings() {
 		}
 		for _, name := range sortedKeys(s.spec.Settings) {
 			if value := s.spec.Settings[name]; t.Mirror.ReadOnly() && !slices.Contains(t.Configs, metadata.Config{Name: name, Value: value}) {
-				s.note("topic "+t.Name, "keeps its %s %s: to change it now, run pawl topic config %s --set %s", name, reason, t.Name, shellWord(name+"="+value))
+				s.note("topic "+t.Name, "keeps its %s %s: to change it now, run `pawl topic config %s --set %s`", name, reason, t.Name, name+"="+value)
 			}
 		}
 	}
@@ -110,9 +110,9 @@ func (s *syncer) newTopics() (names []string) {
 		case !exists:
 			names = append(names, name)
 		case t.Mirror.ReadOnly():
-			s.block("topic "+name, "already exists here, as a mirror of another link: leave it out with --exclude-topic '%s'", regexp.QuoteMeta(name))
+			s.block("topic "+name, "already exists here, as a mirror of another link: leave it out with `--exclude-topic %s`", regexp.QuoteMeta(name))
 		default: // it may be the original, of which the source has a mirror
-			s.block("topic "+name, "already exists here: leave it out with --exclude-topic '%s'; deleting it here discards its records", regexp.QuoteMeta(name))
+			s.block("topic "+name, "already exists here: leave it out with `--exclude-topic %s`; deleting it here discards its records", regexp.QuoteMeta(name))
 		}
 	}
 	return names
@@ -250,7 +250,7 @@ func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]st
 	isLocal := func(name string) bool { return slices.Contains(mirror.Mirror.Local, name) }
 	const policy = "cleanup.policy"
 	if strings.Contains(wanted[policy], "compact") && !isLocal(policy) && slices.Contains(mirror.Configs, metadata.Config{Name: tieringSetting, Value: "true"}) {
-		s.block("topic "+mirror.Name, "has become compacted on the source, but is tiered here: to keep all its records, run pawl topic config %s --set cleanup.policy=delete --set retention.ms=-1 --set retention.bytes=-1; "+
+		s.block("topic "+mirror.Name, "has become compacted on the source, but is tiered here: to keep all its records, run `pawl topic config %s --set cleanup.policy=delete --set retention.ms=-1 --set retention.bytes=-1`; "+
 			"to copy it again without tiering, delete it here", mirror.Name)
 		return nil // the source's retention may be one that its policy ignores
 	}

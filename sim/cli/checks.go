@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 )
 
@@ -47,7 +48,7 @@ func (c *checkFlags) flags() (args []string) {
 // args formats the options for a command line.
 func (c *checkFlags) args() (s string) {
 	for _, arg := range c.flags() {
-		s += " " + shellQuote(arg)
+		s += " " + advice.Quote(arg)
 	}
 	return s
 }
@@ -56,7 +57,7 @@ func (c *checkFlags) args() (s string) {
 func designAdvice(check, text string) string {
 	name := checks.NarrowestName(check, text)
 	return fmt.Sprintf("%q is part of pawl's design, not a promise to clients. If you have changed the design, add --checks promises, or --skip-check %s",
-		name, shellQuote(name))
+		name, advice.Quote(name))
 }
 
 func checksCommand() *cobra.Command {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
@@ -204,7 +205,7 @@ func (c *compareFlags) prepare(keys []string, variants []variant) (*comparison.R
 func (c *compareFlags) command() string {
 	s := program() + " compare"
 	for _, build := range c.builds {
-		s += " --build " + shellQuote(build)
+		s += " --build " + advice.Quote(build)
 	}
 	s = strings.Join(append([]string{s}, c.vary...), " --vary ") + " --seeds " + c.seeds
 	if c.scenario != "" {
@@ -292,7 +293,7 @@ func (c *compareFlags) measure(result *comparison.Result, variants []variant, se
 			if f := rep.Violation; f != nil {
 				row.Violations++
 				if arguments, ok := strings.CutPrefix(rep.Repro, stockProgram+" "); ok && v.binary != "" {
-					rep.Repro = shellQuote(v.binary) + " " + arguments
+					rep.Repro = advice.Quote(v.binary) + " " + arguments
 				}
 				kind := checks.KindOf(f.Check) // an older build does not report it
 				result.Failures = append(result.Failures, comparison.Failure{

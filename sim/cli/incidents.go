@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
@@ -194,7 +195,7 @@ func (c *incidentFlags) run(cmd *cobra.Command, names []string) error {
 	if p.Config, err = scenarioConfig(p.Scenario, c.set); err != nil {
 		return err
 	}
-	return writeReport(cmd, p, incidents[0].Name(), c.command()+" "+shellQuote(incidents[0].Name()), c.report)
+	return writeReport(cmd, p, incidents[0].Name(), c.command()+" "+advice.Quote(incidents[0].Name()), c.report)
 }
 
 func (c *incidentFlags) printStops(incidents []incident.Incident, stdout io.Writer) error {
@@ -213,10 +214,10 @@ func (c *incidentFlags) printStops(incidents []incident.Incident, stdout io.Writ
 func (c *incidentFlags) command() string {
 	s := fmt.Sprintf("%s incidents --seed %d", program(), c.seed)
 	if c.scenario != "" {
-		s += " --scenario " + shellQuote(c.scenario)
+		s += " --scenario " + advice.Quote(c.scenario)
 	}
 	if c.set != "" {
-		s += " --set " + shellQuote(c.set)
+		s += " --set " + advice.Quote(c.set)
 	}
 	return s + c.checks.args()
 }

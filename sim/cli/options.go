@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -118,7 +119,7 @@ func (o *runOptions) switches() (args []string) {
 func (o *runOptions) args() string {
 	if o.scenario != "" {
 		rest := runOptions{faults: "all", set: o.set, checks: o.checks}
-		return " --scenario " + shellQuote(o.scenario) + rest.args()
+		return " --scenario " + advice.Quote(o.scenario) + rest.args()
 	}
 	s := ""
 	if o.nodes != 0 || o.baseline {

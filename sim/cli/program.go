@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 )
 
@@ -20,14 +21,7 @@ func program() string {
 	if len(extspec.All()) == 0 && !strings.HasSuffix(os.Args[0], ".exe") {
 		return stockProgram
 	}
-	return shellQuote(os.Args[0])
-}
-
-func shellQuote(name string) string {
-	if strings.ContainsAny(name, " \t'\"$&;()") {
-		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-	}
-	return name
+	return advice.Quote(os.Args[0])
 }
 
 // nameProgram makes the help of the commands name this program.

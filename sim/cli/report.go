@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
@@ -36,7 +37,7 @@ func reportCommand() *cobra.Command {
 			}
 			command := fmt.Sprintf("%s run --seed %d%s", program(), p.Seed, o.args())
 			if from.bundle != "" {
-				command = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
+				command = program() + " replay --bundle " + advice.Quote(from.bundle) + o.checks.args()
 			}
 			var tables []film.Table
 			if plantedBug != "" {

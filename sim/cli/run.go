@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
@@ -278,7 +279,7 @@ func replayCommand() *cobra.Command {
 			}
 			rep := newRunReport(p, &r, &o, time.Since(start))
 			if from.bundle != "" {
-				rep.Repro = program() + " replay --bundle " + shellQuote(from.bundle) + o.checks.args()
+				rep.Repro = program() + " replay --bundle " + advice.Quote(from.bundle) + o.checks.args()
 			}
 			if wantHash != "" && wantHash != rep.TraceHash {
 				return fmt.Errorf("seed %d: trace hash is %s, was %s: the code has changed or is not deterministic", p.Seed, rep.TraceHash, wantHash)

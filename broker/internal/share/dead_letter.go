@@ -29,6 +29,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/setting"
 	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -271,16 +272,16 @@ func (d *deadLetterWriter) findQueue(name string) (*metadata.Topic, error) {
 		}
 	}
 	t, exists := m.image.Topic(name)
-	create := fmt.Sprintf("run pawl topic create %s --config %s=true", name, queueEnableConfig)
+	create := advice.Sprintf("run `pawl topic create %s --config %s=true`", name, queueEnableConfig)
 	switch {
 	case !exists && len(slices.Collect(m.image.TrashedAs(name))) > 0:
-		return nil, configError{fmt.Sprintf("topic %s is in the trash", name), fmt.Sprintf("run pawl topic undelete %s, or for an empty one %s", name, create)}
+		return nil, configError{fmt.Sprintf("topic %s is in the trash", name), advice.Sprintf("run `pawl topic undelete %s`, or for an empty one %s", name, create)}
 	case !exists:
 		return nil, configError{fmt.Sprintf("topic %s does not exist", name), create}
 	case !strings.EqualFold(configValue(t.Configs, queueEnableConfig, ""), "true"):
 		return nil, configError{
 			fmt.Sprintf("topic %s is not a dead-letter queue, since it lacks %s=true", name, queueEnableConfig),
-			fmt.Sprintf("run pawl topic config %s --set %s=true", name, queueEnableConfig),
+			advice.Sprintf("run `pawl topic config %s --set %s=true`", name, queueEnableConfig),
 		}
 	}
 	return t, nil
@@ -327,7 +328,7 @@ func (d *deadLetterWriter) createQueue(a *deadLetterAttempt, cfg *groupConfig) {
 		}
 		d.finish(a, configError{
 			fmt.Sprintf("topic %s cannot be created: %s", topic.Topic, reason),
-			fmt.Sprintf("remove that cause, name another topic with pawl group config, or run pawl topic create %s --config %s=true with the flags that it needs", topic.Topic, queueEnableConfig),
+			advice.Sprintf("remove that cause, name another topic with pawl group config, or run `pawl topic create %s --config %s=true` with the flags that it needs", topic.Topic, queueEnableConfig),
 		})
 	})
 }
@@ -389,12 +390,12 @@ func (d *deadLetterWriter) checkBatch(queue *metadata.Topic, res job.Result) err
 	case res.Copied.NullKey >= 0 && cfg.Compact: // NullKey is the index of the first record without a key, or -1
 		return configError{
 			fmt.Sprintf("topic %s is compacted, but a dead letter has no key", queue.Name),
-			fmt.Sprintf("run pawl topic config %s --set cleanup.policy=delete", queue.Name),
+			advice.Sprintf("run `pawl topic config %s --set cleanup.policy=delete`", queue.Name),
 		}
 	case size > maxBytes: // even the broker's headers do not fit
 		return configError{
 			fmt.Sprintf("a dead letter has %d bytes, but %s of topic %s is %d", size, name, queue.Name, maxBytes),
-			fmt.Sprintf("run pawl topic config %s --set %s=%d", queue.Name, name, max(size, maxDeadLetterBatchBytes)),
+			advice.Sprintf("run `pawl topic config %s --set %s=%d`", queue.Name, name, max(size, maxDeadLetterBatchBytes)),
 		}
 	}
 	return nil
@@ -441,16 +442,16 @@ func (d *deadLetterWriter) produceError(resp kmsg.Response, queue *metadata.Topi
 // contentError explains an INVALID_RECORD, and advises the default of each setting that may have caused it. It omits
 // the leader's message, which may quote the record, since the error reaches logs, health and recordings.
 func (d *deadLetterWriter) contentError(queue *metadata.Topic) error {
-	cause, flags := fmt.Sprintf("topic %s rejects a dead letter as an invalid record", queue.Name), ""
+	cause, flags := fmt.Sprintf("topic %s rejects a dead letter as an invalid record", queue.Name), []string(nil)
 	for _, def := range metadata.TopicConfigs() {
 		if def.Traits.DeadLetters == setting.LimitsContent && d.m.broker.TopicValue(queue.Configs, def.Name) != def.Default {
-			flags += fmt.Sprintf(" --set %s=%s", def.Name, def.Default)
+			flags = append(flags, "--set", def.Name+"="+def.Default)
 		}
 	}
-	if flags == "" { // the leader's metadata differs from this node's
+	if flags == nil { // the leader's metadata differs from this node's
 		return errors.New(cause)
 	}
-	return configError{cause, "run pawl topic config " + queue.Name + flags}
+	return configError{cause, advice.Sprintf("run `pawl topic config %s %v`", queue.Name, flags)}
 }
 
 // finish ends an attempt. Without an error, it archives the attempt's records.

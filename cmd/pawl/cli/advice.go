@@ -12,12 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 var (
 	// advisedPath matches the words that may name a command, at the start of what follows "pawl ".
 	advisedPath = regexp.MustCompile(`^[a-z][a-z -]*`)
+	// quotedName matches a name that advice.Quote has quoted, with the space before it.
+	quotedName = regexp.MustCompile(` \$?'[^'\n]*'(?:\\''[^'\n]*')*`)
 	// ownTarget matches a command that names its cluster, which may be another one.
 	ownTarget = regexp.MustCompile(`^[^;\n]*--(profile|brokers|registry)\b`)
 )
@@ -36,9 +38,9 @@ func (a *App) targetFlag(cmd *cobra.Command) string {
 		return ""
 	case cmd.Flags().Changed("brokers"), cmd.Flags().Changed("profile"), a.config[serversKey] != "":
 		// The default profile would apply to a command without the flag.
-		flag := "--brokers " + terminal.ShellQuote(strings.Join(a.brokers, ","))
+		flag := "--brokers " + advice.Quote(strings.Join(a.brokers, ","))
 		if a.configFile != "" {
-			flag += " --command-config " + terminal.ShellQuote(a.configFile)
+			flag += " --command-config " + advice.Quote(a.configFile)
 		}
 		return flag
 	}
@@ -60,7 +62,7 @@ func addTarget(root *cobra.Command, flag string, args ...string) func(string) st
 	}
 	visit(root)
 	const program = "pawl "
-	cited := `"(?:[^"\\\n]|\\.)*"`
+	cited := `"(?:[^"\\\n]|\\.)*"|` + quotedName.String()
 	for _, arg := range args {
 		if strings.Contains(arg, program) {
 			cited += "|" + regexp.QuoteMeta(strings.ToValidUTF8(arg, "\uFFFD"))
@@ -76,7 +78,8 @@ func addTarget(root *cobra.Command, flag string, args ...string) func(string) st
 			rest := text[at[1]:end]
 			words := append(strings.Fields(advisedPath.FindString(rest)), "", "")
 			isClient := connects[words[0]] || connects[words[0]+" "+words[1]]
-			if isClient && !ownTarget.MatchString(rest) {
+			flags, _, _ := strings.Cut(quotedName.ReplaceAllString(rest, " NAME"), " -- ")
+			if isClient && !ownTarget.MatchString(flags) {
 				text = text[:at[1]] + flag + " " + text[at[1]:]
 			}
 			end = at[0]

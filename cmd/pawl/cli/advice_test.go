@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
@@ -18,13 +19,15 @@ import (
 func TestAdvisedCommandsGetTheProfile(t *testing.T) {
 	rewrite := addTarget(new(App).Root(), "--profile p", "my pawl topic list")
 	for text, want := range map[string]string{
-		"run pawl topic delete t, then pawl consume t":    "run pawl --profile p topic delete t, then pawl --profile p consume t",
-		"see pawl group list; or give --brokers":          "see pawl --profile p group list; or give --brokers",
-		"read them with pawl consume t --brokers other:1": "",
-		"run pawl profile use none, or pawl version":      "",
-		`group "pawl topic list": see pawl group list`:    `group "pawl topic list": see pawl --profile p group list`,
-		"group my pawl topic list is unknown":             "",
-		"a pawl topic is, as pawl ":                       "",
+		"run pawl topic delete t, then pawl consume t":                 "run pawl --profile p topic delete t, then pawl --profile p consume t",
+		"see pawl group list; or give --brokers":                       "see pawl --profile p group list; or give --brokers",
+		"read them with pawl consume t --brokers other:1":              "",
+		"run pawl profile use none, or pawl version":                   "",
+		`group "pawl topic list": see pawl group list`:                 `group "pawl topic list": see pawl --profile p group list`,
+		"group my pawl topic list is unknown":                          "",
+		`see pawl group describe 'a'\''s pawl topic list --brokers x'`: `see pawl --profile p group describe 'a'\''s pawl topic list --brokers x'`,
+		"see pawl group describe -- --profile":                         "see pawl --profile p group describe -- --profile",
+		"a pawl topic is, as pawl ":                                    "",
 	} {
 		if want == "" {
 			want = text
@@ -92,4 +95,22 @@ func FuzzAddTarget(f *testing.F) {
 			t.Errorf("%q has lost or gained text: %q", text, got)
 		}
 	})
+}
+
+func TestAdviceQuotesTheNameOfAGroup(t *testing.T) {
+	const group = "a$(touch marker)"
+	p := cluster(t)
+	p.ok("", "topic", "create", "orders")
+	p.ok("first\n", "produce", "orders")
+	member, err := kgo.NewClient(kgo.SeedBrokers(p.brokers), kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	if err := member.PollFetches(t.Context()).Err(); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, stderr := p.run("", "group", "delete", group); !strings.Contains(stderr, "with: pawl group describe 'a$(touch marker)'") {
+		t.Errorf("got %q", stderr)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
@@ -92,9 +93,9 @@ func (p *printer) decodeAndPrint(ctx context.Context, r *kgo.Record) (malformed 
 		return false, fmt.Errorf("topic %s: stopped before partition %d offset %d: %w", p.topic, r.Partition, r.Offset, err)
 	}
 	p.malformed++
-	fmt.Fprintf(p.app.Err, "pawl: topic %s: skipped partition %d offset %d: %s; for its bytes, run: "+
-		"pawl consume %[1]s --partition %[2]d --from %[3]d --count 1 --isolation read_uncommitted --json\n",
-		p.topic, r.Partition, r.Offset, oneLine(err))
+	fmt.Fprint(p.app.Err, advice.Sprintf("pawl: topic %s: skipped partition %d offset %d: %s; for its bytes, run: "+
+		"`pawl consume %[1]s --partition %[2]d --from %[3]d --count 1 --isolation read_uncommitted --json`\n",
+		p.topic, r.Partition, r.Offset, oneLine(err)))
 	return true, nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // A dead letter is a record that the broker writes to a share group's dead-letter topic when a source record is
@@ -22,7 +24,7 @@ const deadLetterEnableSetting = "errors.deadletterqueue.group.enable"
 const deadLetterPrefixSetting = "errors.deadletterqueue.topic.name.prefix"
 
 func createDeadLetterTopicCommand(topic string) string {
-	return fmt.Sprintf("pawl topic create %s --config %s=true", topic, deadLetterEnableSetting)
+	return advice.Sprintf("`pawl topic create %s --config %s=true`", topic, deadLetterEnableSetting)
 }
 
 // recordAddress identifies a record.

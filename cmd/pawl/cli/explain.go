@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
@@ -117,7 +118,7 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case err == nil || errors.As(err, &usageError{}) || errors.As(err, new(*registryclient.Error)):
 		return err
 	case topic != "" && errors.Is(err, kerr.UnknownTopicID):
-		return fmt.Errorf("topic %s: deleted, and possibly re-created, during the command: see pawl topic describe %s", topic, topic)
+		return advice.Errorf("topic %s: deleted, and possibly re-created, during the command: see `pawl topic describe %s`", topic, topic)
 	case topic != "" && errors.Is(err, kerr.UnknownTopicOrPartition):
 		if advice := a.undeleteAdvice(topic); advice != "" {
 			return fmt.Errorf("topic %s: %s", topic, advice)
@@ -125,9 +126,9 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 		if errors.Is(err, errNothingToDelete) {
 			return fmt.Errorf("topic %s: unknown to the brokers at %s: see pawl topic list", topic, addrs)
 		}
-		return fmt.Errorf("topic %s: unknown to the brokers at %s: create it with: pawl topic create %s", topic, addrs, topic)
+		return advice.Errorf("topic %s: unknown to the brokers at %s: create it with: `pawl topic create %s`", topic, addrs, topic)
 	case topic != "" && errors.Is(err, kerr.TopicAlreadyExists):
-		return fmt.Errorf("topic %s: already exists at %s: see it with: pawl topic describe %s", topic, addrs, topic)
+		return advice.Errorf("topic %s: already exists at %s: see it with: `pawl topic describe %s`", topic, addrs, topic)
 	case IsUnsupported(err):
 		return fmt.Errorf("%s%w at %s: upgrade the broker", topicPrefix(topic), errUnsupportedRequest, addrs)
 	case errors.Is(err, kgo.ErrClientClosed), errors.Is(err, context.Canceled):

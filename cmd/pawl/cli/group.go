@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -132,7 +133,7 @@ A group that does not exist is created as a consumer group, or with --share as a
 func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*kclient.Group, error) {
 	g, err := findGroup(ctx, client, group)
 	if err == nil && len(g.Members) > 0 {
-		err = fmt.Errorf("group %s: has %s: stop its consumers first, and see them with: pawl group describe %s", group, plural.Count(len(g.Members), "member"), group)
+		err = advice.Errorf("group %s: has %s: stop its consumers first, and see them with: `pawl group describe %s`", group, plural.Count(len(g.Members), "member"), group)
 	}
 	return g, err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // groupSetting is one line of `pawl group config`.
@@ -162,7 +163,7 @@ func (a *App) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, na
 	for _, r := range resources {
 		for _, c := range r.Configs {
 			if c.Key == deadLetterEnableSetting && !strings.EqualFold(c.MaybeValue(), "true") {
-				return fmt.Sprintf("topic %s takes no dead letters: to allow them, run: pawl topic config %[1]s --set %s=true", name, deadLetterEnableSetting)
+				return advice.Sprintf("topic %s takes no dead letters: to allow them, run: `pawl topic config %[1]s --set %s=true`", name, deadLetterEnableSetting)
 			}
 		}
 	}

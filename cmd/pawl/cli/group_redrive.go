@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
@@ -169,7 +170,7 @@ func (r *redriver) run(ctx context.Context) error {
 		fmt.Fprintf(r.app.Err, "note: other groups that read %s will see these records too\n", strings.Join(topics, " or "))
 	}
 	if r.result.Missing > 0 {
-		return fmt.Errorf("the records of %s no longer exist: to keep a copy in future dead letters, run: pawl group config %s --set errors.deadletterqueue.copy.record.enable=true",
+		return advice.Errorf("the records of %s no longer exist: to keep a copy in future dead letters, run: `pawl group config %s --set errors.deadletterqueue.copy.record.enable=true`",
 			plural.Count(r.result.Missing, "dead letter"), r.result.Group)
 	}
 	return nil
@@ -290,7 +291,7 @@ func (r *redriver) explainLetterError(err error, partition int32, offset int64) 
 	if !errors.As(err, &unusableLetterError{}) {
 		return err
 	}
-	return fmt.Errorf("%w; to skip it, run: pawl group seek %s --share --topic %s --partition %d --to %d",
+	return advice.Errorf("%w; to skip it, run: `pawl group seek %s --share --topic %s --partition %d --to %d`",
 		err, r.progressGroup(), r.result.Topic, partition, offset+1)
 }
 
@@ -376,7 +377,7 @@ func (r *redriver) checkTrash(ctx context.Context, source recordAddress) error {
 			return err
 		})
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			r.app.printNote(fmt.Sprintf("you may not list the trash; if topic %s is undeleted, go back to its dead letters with pawl group seek %s --share --topic %s --to start",
+			r.app.printNote(advice.Sprintf("you may not list the trash; if topic %s is undeleted, go back to its dead letters with `pawl group seek %s --share --topic %s --to start`",
 				source.topic, r.progressGroup(), r.result.Topic))
 		} else if err != nil && !errors.Is(err, errNoTrash) {
 			return err
@@ -384,7 +385,7 @@ func (r *redriver) checkTrash(ctx context.Context, source recordAddress) error {
 	}
 	for _, t := range r.trash.Topics {
 		if t.Topic == source.topic && strings.HasSuffix(t.TrashName, source.topicID) {
-			return fmt.Errorf("its topic is in the trash: purge it, or to send the record, first run: pawl topic undelete %s", terminal.Quote(t.TrashName))
+			return advice.Errorf("its topic is in the trash: purge it, or to send the record, first run: `pawl topic undelete %s`", t.TrashName)
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
@@ -46,8 +47,8 @@ func explainBusyShareGroup(err error, group string) error {
 	if !errors.Is(err, kerr.NonEmptyGroup) {
 		return err
 	}
-	return fmt.Errorf("it has dead letters that are not written yet, or a new member: see pawl cluster health, and try again; "+
-		"to discard the dead letters, run: pawl group config %s --set %s=", group, deadLetterTopicSetting)
+	return advice.Errorf("it has dead letters that are not written yet, or a new member: see pawl cluster health, and try again; "+
+		"to discard the dead letters, run: `pawl group config %s --set %s=`", group, deadLetterTopicSetting)
 }
 
 func (d *describedGroup) writeSharePartitions(w io.Writer) {

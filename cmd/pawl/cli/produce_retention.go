@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // checkRetention returns an error if the topic's retention has already passed for a record's explicit timestamp.
@@ -29,8 +31,8 @@ func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err
 	if err != nil || !expires || millis < 0 || time.Since(timestamp).Milliseconds() <= millis {
 		return nil
 	}
-	return fmt.Errorf("the timestamp %s is older than %s, so the topic would delete the record at once; to keep such records, first run: "+
-		"pawl topic config %s --set retention.ms=-1",
+	return advice.Errorf("the timestamp %s is older than %s, so the topic would delete the record at once; to keep such records, first run: "+
+		"`pawl topic config %s --set retention.ms=-1`",
 		timestamp.UTC().Format(time.RFC3339), p.app.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
 }
 

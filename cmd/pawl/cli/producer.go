@@ -19,6 +19,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/probe"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
@@ -322,7 +323,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	topic, r := p.result.Topic, p.result.failedRecord
 	// InitProducerId is denied for the cluster if the user may write to no topic.
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return forAdministrator{fmt.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: pawl acl create --principal NAME --operation write --topic %[1]s", topic, err)}
+		return forAdministrator{advice.Errorf("topic %s: writing is not allowed (%w): an administrator can allow it with: `pawl acl create --principal NAME --operation write --topic %[1]s`", topic, err)}
 	}
 	// franz-go drops the broker's message. The error is that of an auto-creation, or of a read-only topic.
 	if errors.Is(err, kerr.PolicyViolation) {
@@ -342,7 +343,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 		p.loadLimit(ctx)
 		if size := singleBatchBytes(r); size > p.maxMessageBytes {
 			suggested := min(size+size/100, math.MaxInt32) // a margin of 1%
-			return fmt.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: pawl topic config %[1]s --set max.message.bytes=%[4]d",
+			return advice.Errorf("topic %s: a record of about %d bytes is too large (%s): allow it with: `pawl topic config %[1]s --set max.message.bytes=%[4]d`",
 				topic, size, kerr.MessageTooLarge.Message, suggested)
 		}
 	}

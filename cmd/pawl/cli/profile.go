@@ -13,6 +13,7 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 func profileCommand(a *App) *cobra.Command {
@@ -87,7 +88,7 @@ func profileCreate(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			a.printNote(fmt.Sprintf("saved in %s; select it with: pawl profile use %s", path, args[0]))
+			a.printNote(advice.Sprintf("saved in %s; select it with: `pawl profile use %s`", path, args[0]))
 			return printProfileOutcome(a, "created", args[0])
 		},
 	}

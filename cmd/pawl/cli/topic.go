@@ -23,6 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 	"github.com/pawlbroker/pawl/internal/units"
@@ -519,7 +520,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 				if t, err := lookupTopic(ctx, admin, args[0]); err == nil && len(t.Partitions) > 0 {
 					first := len(t.Partitions[0].Replicas)
 					if most := slices.MaxFunc(t.Partitions.Sorted(), byReplicas); len(most.Replicas) > first {
-						a.printNote(fmt.Sprintf("new partitions get as many replicas as partition 0, which has %d, but partition %d has %d: unless a move is under way, run pawl topic replicas %s %[3]d",
+						a.printNote(advice.Sprintf("new partitions get as many replicas as partition 0, which has %d, but partition %d has %d: unless a move is under way, run `pawl topic replicas %s %[3]d`",
 							first, most.Partition, len(most.Replicas), args[0]))
 					}
 				}

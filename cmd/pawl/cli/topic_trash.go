@@ -19,6 +19,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -38,7 +39,7 @@ the one that was deleted last comes back. Select another by its name in the tras
 				}
 				req := wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as}
 				if replace && args[0] != t.TrashName { // a repetition would swap the topics back
-					return Usage("--replace needs the name in the trash: run pawl topic undelete %s --as %s --replace", t.TrashName, as)
+					return Usage("--replace needs the name in the trash: run %s", advice.Sprintf("`pawl topic undelete %s --as %s --replace`", t.TrashName, as))
 				}
 				if replace {
 					req.Action = wire.TrashReplace
@@ -146,7 +147,7 @@ func (a *App) withTrashed(ctx context.Context, name string, f func(context.Conte
 }
 
 // undeleteAdvice returns how to bring back an unknown topic, or "" if the trash is not known to have it.
-func (a *App) undeleteAdvice(topic string) (advice string) {
+func (a *App) undeleteAdvice(topic string) (text string) {
 	if topic == "" {
 		return ""
 	}
@@ -155,13 +156,13 @@ func (a *App) undeleteAdvice(topic string) (advice string) {
 	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		listing, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
 		if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic == topic }) {
-			advice = "deleted, and in the trash: bring it back with: pawl topic undelete " + topic
+			text = advice.Sprintf("deleted, and in the trash: bring it back with: `pawl topic undelete %s`", topic)
 		} else if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.TrashName == topic }) {
-			advice = "in the trash, where only pawl topic undelete and pawl topic purge apply"
+			text = "in the trash, where only pawl topic undelete and pawl topic purge apply"
 		}
 		return nil
 	})
-	return advice
+	return text
 }
 
 func trashNames(topics []wire.TrashedTopic) string {

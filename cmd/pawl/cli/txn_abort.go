@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 )
 
@@ -106,7 +107,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 	if err != nil || len(txns) == 0 {
 		return err
 	}
-	return fmt.Errorf("%s: abort the first with: pawl txn abort --topic %s --partition %d --start-offset %d",
+	return advice.Errorf("%s: abort the first with: `pawl txn abort --topic %s --partition %d --start-offset %d`",
 		plural.Count(int64(len(txns)), "hanging transaction"), txns[0].Topic, txns[0].Partition, txns[0].StartOffset)
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/peerproxy"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/ports"
 )
 
@@ -277,7 +278,7 @@ func (c *cluster) commandLine(i int) string {
 			shown = append(shown, s)
 		}
 	}
-	return "pawl " + terminal.ShellQuote(serveArgs(c.nodes, i, shown)...) + comment
+	return "pawl " + advice.Quote(serveArgs(c.nodes, i, shown)...) + comment
 }
 
 // announceIfReady prints the addresses once, when all running nodes are ready.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/security"
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 const loginTimeout, loginBackoff = 10 * time.Second, 200 * time.Millisecond
@@ -161,6 +162,6 @@ func (f *securityFiles) awaitLogin(addrs []string) error {
 func (f *securityFiles) printUsage(w io.Writer) {
 	fmt.Fprintf(w, "clients use SASL_SSL with SCRAM-SHA-512 and the CA in %s\n", f.CA)
 	fmt.Fprintf(w, "the super user is admin, with the password in %s\n", f.Password)
-	fmt.Fprintf(w, "to run pawl's commands as admin: export PAWL_COMMAND_CONFIG=%q\n", f.ClientConfig)
-	fmt.Fprintf(w, "to run kcat as the super user kcat: kcat -F %q -L\n", f.KcatConfig)
+	fmt.Fprintf(w, "to run pawl's commands as admin: export PAWL_COMMAND_CONFIG=%s\n", advice.Quote(f.ClientConfig))
+	fmt.Fprintf(w, "to run kcat as the super user kcat: kcat -F %s -L\n", advice.Quote(f.KcatConfig))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -162,7 +162,7 @@ func (p *quorumPlan) apply() (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf("Recovered. Start node %d and the empty nodes with their usual flags, in any order. "+
-		"An empty node needs --cluster-id %s unless --controllers is the cluster's first list and has several nodes.", p.Node, terminal.ShellQuote(p.ClusterID)), nil
+		"An empty node needs --cluster-id %s unless --controllers is the cluster's first list and has several nodes.", p.Node, advice.Quote(p.ClusterID)), nil
 }
 
 // rejoinPlan discards the metadata log of a node whose quorum was recovered without it.

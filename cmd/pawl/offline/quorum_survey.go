@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // This file is the safety check of `pawl recover quorum`: it asks the running nodes whether the quorum is
@@ -109,7 +109,7 @@ func (n *runningNodes) checkQuorumLost(clusterConfirmed bool) error {
 	for _, r := range n.reports {
 		if r.ClusterID != "" && r.ClusterID != n.clusterID && !clusterConfirmed {
 			return fmt.Errorf("the directory belongs to cluster %s, but the node at %s to cluster %s; if it is the right directory, add --cluster-id %[1]s",
-				terminal.ShellQuote(n.clusterID), r.Address, r.ClusterID)
+				advice.Quote(n.clusterID), r.Address, r.ClusterID)
 		}
 		// A running node counts, once, if it is in the same quorum and both it and the stopped node's log
 		// say that it is a voter.

@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
@@ -309,9 +310,9 @@ func (l *partitionLoss) describe(w io.Writer) {
 		facts = append(facts, fmt.Sprintf("offsets %d-%d are lost", r.First, r.Last))
 	}
 	if l.EndUnknown {
-		facts = append(facts, fmt.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; "+
+		facts = append(facts, advice.Sprintf("the end is unknown: any records from offset %d on are lost, and their offsets will be reused; "+
 			"a group that has committed a later offset skips new records "+
-			"until you run pawl group seek GROUP --topic %s --partition %d --to %[1]d", l.End, l.Topic, l.Partition))
+			"until you run `pawl group seek GROUP --topic %s --partition %d --to %[1]d`", l.End, l.Topic, l.Partition))
 	} else if len(l.Lost) == 0 {
 		facts = append(facts, "no offset is lost")
 	}

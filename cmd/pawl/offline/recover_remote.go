@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
@@ -228,8 +229,8 @@ func (p *remotePlan) describe(w io.Writer) {
 func (p *remotePlan) apply() (string, error) {
 	if p.InPlace {
 		if p.diverged && p.chosen == "" {
-			return "", fmt.Errorf("histories diverge, and after a takeover the omitted records expire with the recovered ones: "+
-				"copy the prefix if you need both, and choose one, such as --history %s", p.History)
+			return "", advice.Errorf("histories diverge, and after a takeover the omitted records expire with the recovered ones: "+
+				"copy the prefix if you need both, and choose one, such as `--history %s`", p.History)
 		}
 		if err := p.takeOver(); err != nil {
 			return "", err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/remotetopic"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
@@ -118,7 +119,7 @@ func (p *remotePlan) advise(t *remotetopic.Topic, catalog foreignClaim, here boo
 			where, from = where+", from a copy of the prefix", "COPY"
 		}
 	}
-	return fmt.Sprintf("%s: pawl recover remote --from %s --history %s --topic %s", where, from, catalog.Claim, t.Name)
+	return advice.Sprintf("%s: `pawl recover remote --from %s --history %s --topic %s`", where, from, catalog.Claim, t.Name)
 }
 
 func strayOmission(s remotetopic.Strays, histories []*remotetopic.Topic) omission {

@@ -20,6 +20,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -225,9 +226,9 @@ func (c *storeCluster) checkNotDeleted(ctx context.Context, absent []storeclaim.
 	if len(deleted) == 0 {
 		return nil
 	}
-	return fmt.Errorf("another copy served topics that this cluster has deleted, and all their objects would be erased: %s. "+
+	return advice.Errorf("another copy served topics that this cluster has deleted, and all their objects would be erased: %s. "+
 		"To keep one, undelete it if it is in the trash, or copy the prefix and run pawl recover remote --from COPY --topic NAME --brokers OTHER in another cluster. "+
-		"To erase them here, run pawl recover store --give-up %s", strings.Join(deleted, ", "), strings.Join(deleted, ","))
+		"To erase them here, run `pawl recover store --give-up %s`", strings.Join(deleted, ", "), strings.Join(deleted, ","))
 }
 
 // retire ends the foreign claims to the cluster's store, and keeps their catalogs.

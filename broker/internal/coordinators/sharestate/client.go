@@ -99,8 +99,8 @@ type Result struct {
 func Results(group string, resp kmsg.Response) map[Key]Result {
 	results := map[Key]Result{}
 	resultOf := func(code int16, tags *kmsg.Tags) Result {
-		if code == wire.Code(errDeadLettersPending) {
-			return Result{Err: errDeadLettersPending}
+		if code == wire.Code(wire.ErrNonEmptyGroup) {
+			return Result{Err: errDeadLettersPending(group)}
 		}
 		epoch, _ := wire.GetTag(tags, tagStateEpoch)
 		return Result{Err: wire.ErrorOf(code), StateEpoch: int32(epoch)}
@@ -124,7 +124,7 @@ func Results(group string, resp kmsg.Response) map[Key]Result {
 				result := resultOf(p.ErrorCode, &p.UnknownTags)
 				for _, b := range p.StateBatches {
 					if DeliveryState(b.DeliveryState) == Archiving {
-						result.Err = errDeadLettersPending
+						result.Err = errDeadLettersPending(group)
 					}
 				}
 				results[Key{group, t.TopicID, p.Partition}] = result

@@ -1,7 +1,6 @@
 package sharestate
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,14 +11,17 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // reminderInterval is the time between two reminders of a share partition's pending dead letters.
 const reminderInterval = 2 * time.Second
 
-var errDeadLettersPending = fmt.Errorf("%w: it has dead letters that are not written yet; try again when they are "+
-	"(pawl cluster health shows what blocks them), or discard them with pawl group config GROUP --set %s=",
-	wire.ErrNonEmptyGroup, metadata.DeadLetterTopicConfig)
+func errDeadLettersPending(group string) error {
+	return advice.Errorf("%w: it has dead letters that are not written yet; try again when they are "+
+		"(pawl cluster health shows what blocks them), or discard them with `pawl group config %s --set %s=`",
+		wire.ErrNonEmptyGroup, group, metadata.DeadLetterTopicConfig)
+}
 
 // MayHaveDeadLetterTopic reports whether a group's settings name a dead-letter topic, or leave it to the default.
 func MayHaveDeadLetterTopic(image metadata.Image, group string) bool {

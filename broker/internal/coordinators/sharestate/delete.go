@@ -50,7 +50,7 @@ func (s *shard) delete(req *deleteRequest, k Key, _ *deletePartition, _ moment) 
 		result.ErrorCode, result.ErrorMessage = wire.Code(err), wire.Message(err)
 		wire.SetTag(&result.UnknownTags, tagStateEpoch, int64(state.StateEpoch))
 	case s.hasPendingDeadLetters(k, state):
-		return nil, errDeadLettersPending
+		return nil, errDeadLettersPending(k.Group)
 	default:
 		s.stage(k, nil)
 	}

@@ -77,7 +77,7 @@ func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition
 		s.stage(k, &state)
 	case p.StateEpoch != unset && p.StateEpoch == old.StateEpoch: // a retry
 	case !keep && s.hasPendingDeadLetters(k, old):
-		return nil, errDeadLettersPending
+		return nil, errDeadLettersPending(k.Group)
 	default:
 		if keep {
 			assert.Reached("share coordinator: initialization repeated")

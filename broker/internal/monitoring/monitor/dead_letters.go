@@ -74,7 +74,7 @@ func unsentDeadLetters(v *view, queues []defaultQueue, commits []groupCommits) (
 				Kind: health.DeadLetters, Resource: health.Resource{Group: group, Topic: p.Topic, Partition: new(p.Index)},
 				Text:  fmt.Sprintf("the group has given up on records (dead letters not sent back: %d)", p.HighWatermark-sent),
 				Cause: "its workers rejected them, or failed at each of their deliveries",
-			}, advice.New("repair the workers, and run `pawl group redrive GROUP` before retention deletes the records")))
+			}, advice.New("repair the workers, and run `pawl group redrive %s` before retention deletes the records", groupArgument(group))))
 		}
 	}
 	return problems

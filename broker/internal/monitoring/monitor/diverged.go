@@ -25,8 +25,8 @@ func divergedReplicas(v *view) (problems []health.Problem) {
 		if !ok {
 			continue
 		}
-		electCommand := fmt.Sprintf("pawl cluster elect %s %d --unclean --replica", replica.Topic, replica.Index)
-		keep := advice.New("`%s %d`", electCommand, v.Node)
+		const elect = "`pawl cluster elect %s %d --unclean --replica %d`"
+		keep := advice.New(elect, replica.Topic, replica.Index, v.Node)
 		if !slices.Contains(state.Replicas, v.Node) { // a reassignment has removed it
 			keep = advice.New("`pawl cluster move %s %d --to %s,%d --no-wait` and ", replica.Topic, replica.Index, formatNodes(state.Replicas), v.Node).Join(keep)
 		}
@@ -38,7 +38,7 @@ func divergedReplicas(v *view) (problems []health.Problem) {
 			cause += "; the replica rejoins by itself once it can set them aside: " + replica.SetAsideFailure
 		}
 		next := advice.New("to keep these records and drop what the leader has accepted since, run ").Join(keep).
-			Or("to drop them, run `%s %d`; `pawl dump --records` exports either side first", electCommand, state.Leader)
+			Or("to drop them, run "+elect+"; `pawl dump --records` exports either side first", replica.Topic, replica.Index, state.Leader)
 		problems = append(problems, advised(health.Problem{
 			Kind: health.ReplicaDiverged, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
 			Text:  fmt.Sprintf("the replica keeps committed records (%s) that its leader, node %d, lacks", replica.Diverged, state.Leader),

@@ -199,17 +199,17 @@ func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold i
 	if c.positions[i] < 0 {
 		p.Text = fmt.Sprintf("the lag is at least %d records, above %d", lag, threshold)
 	}
-	next := advice.New("check them with `pawl group describe GROUP`, or add consumers")
+	next := advice.New("check them with `pawl group describe %s`, or add consumers", groupArgument(c.Group))
 	switch {
 	case c.Share:
 		p.Cause = "the share consumers are stopped or slower than the producers, or an unfinished record holds up the partition"
 		p.Evidence = p.Evidence[:1] // the number of members is not known
 	case c.Members == 0:
 		p.Cause = "the group has no members"
-		next = advice.New("start its consumers, or remove it with `pawl group delete GROUP`")
+		next = advice.New("start its consumers, or remove it with `pawl group delete %s`", groupArgument(c.Group))
 	case c.Offsets[i] < 0:
 		p.Cause = "the partition's consumer has committed no offset, and is not known to have fetched these records"
-		next = advice.New("find it with `pawl group describe GROUP`, and check whether it hangs")
+		next = advice.New("find it with `pawl group describe %s`, and check whether it hangs", groupArgument(c.Group))
 	}
 	return advised(p, next)
 }

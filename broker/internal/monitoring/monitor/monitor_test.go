@@ -224,6 +224,9 @@ func TestNewRecordsAreLagWhereAGroupHasNoPosition(t *testing.T) {
 	if p := c.problem(health.ConsumerLag); !strings.Contains(p.Text, "at least 100001 records") {
 		t.Errorf("%+v", p)
 	}
+	if p := c.problem(health.ConsumerLag); !strings.Contains(p.NextStep, "pawl group describe hung,") {
+		t.Errorf("the advice lacks the group's name: %s", p.NextStep)
+	}
 
 	// A member that fetches and then leaves keeps its backlog.
 	c.nodes[1].sample.Groups = c.nodes[1].sample.Groups[:1]

@@ -144,7 +144,7 @@ func addPartitionProblem(d *diagnosis, kind health.Kind, t *metadata.Topic, p *m
 // their logs with those of the other members before it elects one. Below, present are the restarted members
 // that are available, and absent are the ELR members that are fenced or in an offline directory.
 func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fault nodeFault) (cause string, next advice.Advice) {
-	const electAdvice = "accept data loss with `pawl cluster elect TOPIC PARTITION --unclean`"
+	const electAdvice = "accept data loss with `pawl cluster elect %s %d --unclean`"
 	offline := func(n metadata.NodeID) bool { return d.Image.Offline(n, p) }
 	unavailable := func(n metadata.NodeID) bool { return d.isFenced(n) || offline(n) }
 	absent := slices.DeleteFunc(slices.Clone(p.ELR), func(n metadata.NodeID) bool { return !unavailable(n) })
@@ -167,7 +167,7 @@ func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fau
 			present[0], t.Name, p.Index)
 	case len(present) == 1 && fault.kind == health.Corruption:
 		cause = fmt.Sprintf("the log on node %d, the last replica with all committed records, is offline", present[0])
-		next = advice.New("follow the advice for that replica, or " + electAdvice)
+		next = advice.New("follow the advice for that replica, or "+electAdvice, t.Name, p.Index)
 	case len(present) > 1:
 		cause = "the controller is comparing the logs of the restarted replicas"
 		next = advice.New("if this lasts, check their disks")
@@ -175,7 +175,7 @@ func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fau
 		// Complete replicas are known, but none can be elected. Name the offline directory if one holds
 		// such a replica.
 		cause = fmt.Sprintf("every replica with all committed records (%s) is unavailable", formatNodes(eligible))
-		next = advice.New("restore one of those nodes, or " + electAdvice)
+		next = advice.New("restore one of those nodes, or "+electAdvice, t.Name, p.Index)
 		if allFenced {
 			next = advice.New("restore one of those nodes").Join(startEmptyAdvice(d, t, p))
 		}
@@ -187,14 +187,14 @@ func explainNoLeader(d *diagnosis, t *metadata.Topic, p *metadata.Partition, fau
 				cause += "; " + where + ", and holds one of them"
 			}
 			next = advice.New("restore that directory and restart node %d, or "+electAdvice+", which elects another replica or else starts the partition empty",
-				eligible[i])
+				eligible[i], t.Name, p.Index)
 		}
 	case allFenced:
 		next = advice.New("start one of those nodes").Join(startEmptyAdvice(d, t, p))
 	case fault.kind == "":
 		// No replica is known to be complete, and none has a fault that the caller has already described.
 		cause = "the replicas are running, but each may have lost committed records, as when its disk was replaced"
-		next = advice.New("if a node was started on an empty or wrong directory, first start it on its own, so that the election keeps its records; then " + electAdvice)
+		next = advice.New("if a node was started on an empty or wrong directory, first start it on its own, so that the election keeps its records; then "+electAdvice, t.Name, p.Index)
 	}
 	return cause, next
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/alert"
@@ -139,6 +140,14 @@ func reportedAdvice(steps advice.Advice, sentence string) advice.Advice {
 
 // truncateName truncates text from a client and makes it valid UTF-8, so that JSON does not change it.
 func truncateName(text string) string { return truncateText(text, maxNameBytes) }
+
+// groupArgument returns a result of truncateName for a command, or a placeholder if it may be only a part of the name.
+func groupArgument(name string) string {
+	if len(name) > maxNameBytes-utf8.UTFMax {
+		return "GROUP"
+	}
+	return name
+}
 
 func truncateText(text string, maxBytes int) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "?")

@@ -3,7 +3,6 @@ package monitor
 import (
 	"fmt"
 	"path"
-	"strings"
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/internal/advice"
@@ -20,9 +19,9 @@ func recordsSetAside(v *view) []health.Problem {
 		if d.SetAsideFiles > 1 {
 			text += fmt.Sprintf(" (and %d more)", d.SetAsideFiles-1)
 		}
-		quoted := "'" + strings.ReplaceAll(path.Join(d.Path, storage.SetAsideDir), "'", `'\''`) + "'"
-		next := advice.New("on node %d, read them with `pawl dump --records --undecided %s`", v.Node, quoted).
-			Or("once they are saved or not needed, run `rm -r %s`", quoted)
+		dir := path.Join(d.Path, storage.SetAsideDir)
+		next := advice.New("on node %d, read them with `pawl dump %s --records --undecided`", v.Node, dir).
+			Or("once they are saved or not needed, run `rm -r %s`", dir)
 		return []health.Problem{advised(localProblem(v, health.RecordsSetAside, text, unverifiedCause, ""), next)}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/coordination"
+	"github.com/pawlbroker/pawl/internal/advice"
 	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
@@ -33,7 +34,8 @@ func (s *store) checkRoom(addedBytes int) error {
 // checkSubjectRoom returns an error unless a subject may gain a version with a schema.
 func (s *store) checkSubjectRoom(subject string, added rw.Schema) error {
 	if s.subjects.byName[subject].bytes+int64(added.Size()) > maxSubjectBytes {
-		return rw.Errorf(rw.NotPermitted, "Subject '%s' has reached the limit of %d MiB; %s", subject, maxSubjectBytes>>20, makeRoom)
+		return rw.Errorf(rw.NotPermitted, "Subject '%s' has reached the limit of %d MiB; %s", subject, maxSubjectBytes>>20,
+			advice.Sprintf("remove unused versions with `pawl schema delete %s --version N --permanent`", subject))
 	}
 	return nil
 }

@@ -60,6 +60,21 @@ func TestWebhookRetriesUntilAcceptedAndThenStops(t *testing.T) {
 	}
 }
 
+func TestWebhookTextMentionsNobody(t *testing.T) {
+	const group = "@channel @ana <!here> [click](https://example.com)"
+	var n health.Notification
+	n.Group, n.Text = group, "topic "+group
+	body := Webhook(new(url.URL), "c", 1, discard).requestBody([]health.Notification{n}).(webhookBody)
+	for _, markup := range []string{"@channel", "@ana", "<", "]("} {
+		if strings.Contains(body.Text, markup) {
+			t.Errorf("%q has %q", body.Text, markup)
+		}
+	}
+	if body.Alerts[0].Group != group {
+		t.Errorf("the alert's group has become %q", body.Alerts[0].Group)
+	}
+}
+
 // backlog returns count notifications with the ids "0", "1" and so on.
 func backlog(count int) *health.Output {
 	var out health.Output

@@ -17,8 +17,9 @@ type webhookBody struct {
 	Alerts  []health.Notification `json:"alerts"`
 }
 
-// chatEscaper keeps chat services from rendering a consumer group's name as a link or a mention.
-var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// chatEscaper keeps chat services from rendering a consumer group's name as a link or a mention. Slack's markup has
+// angle brackets. A zero-width space breaks up @channel and Markdown's links, for which services share no escape.
+var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b", "](", "]\u200b(")
 
 // Webhook returns a sender that posts each change of an alert once.
 func Webhook(u *url.URL, cluster string, node int32, log *slog.Logger) *Sender {

@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 	"github.com/pawlbroker/pawl/internal/samefile"
 )
@@ -225,8 +225,8 @@ func (o *options) repeatCommand(seed uint64) string {
 			values = list.GetSlice()
 		}
 		for _, value := range values {
-			words = append(words, "--"+f.Name+"="+terminal.ShellQuote(value))
+			words = append(words, "--"+f.Name+"="+advice.Quote(value))
 		}
 	})
-	return strings.Join(append(words, "--", terminal.ShellQuote(o.program...)), " ")
+	return strings.Join(append(words, "--", advice.Quote(o.program...)), " ")
 }

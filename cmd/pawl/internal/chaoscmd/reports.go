@@ -12,13 +12,13 @@ import (
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // writeReports writes the files of --junit and --out.
 func writeReports(o *options, results []result) (err error) {
-	title := "pawl chaos -- " + terminal.ShellQuote(o.program...)
+	title := "pawl chaos -- " + advice.Quote(o.program...)
 	if o.junit != "" {
 		err = writeJUnit(o.junit, title, results)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 const imageConfigFlag = "--config=/etc/pawl/server.properties"
@@ -84,8 +85,8 @@ func (s *step) checkAdminPassword(ctx context.Context) error {
 	if logsIn() || !logsIn("-X", "sasl.password="+secret) {
 		return nil
 	}
-	return fmt.Errorf("the password of admin includes the newline of Secret %[1]s, which the new pods would not send; first reset it with: "+
-		"kubectl get secret -n %[2]s %[1]s -o jsonpath='{.data.password}' | base64 -d | kubectl exec -i -n %[2]s %[3]s-0 -- pawl user update admin",
+	return advice.Errorf("the password of admin includes the newline of Secret %[1]s, which the new pods would not send; first reset it with: "+
+		"`kubectl get secret -n %[2]s %[1]s -o jsonpath='{.data.password}' | base64 -d | kubectl exec -i -n %[2]s %[3]s-0 -- pawl user update admin`",
 		s.AdminSecret, s.app.Getenv("NAMESPACE"), s.Name)
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // node is a row of pawl cluster nodes.
@@ -64,8 +65,8 @@ func (s *step) nodesToDrain(ctx context.Context, count int) (ids string, err err
 		replicas += n.Replicas
 	}
 	if replicas > 0 && !s.Scale {
-		return "", fmt.Errorf("replicas=%d removes nodes that still hold partitions; first run pawl cluster drain%s, "+
-			"and once their pods are gone, pawl cluster unregister for each", s.Replicas, ids)
+		return "", advice.Errorf("replicas=%d removes nodes that still hold partitions; first run `pawl cluster drain %s`, "+
+			"and once their pods are gone, pawl cluster unregister for each", s.Replicas, strings.Fields(ids))
 	}
 	return ids, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -118,7 +119,7 @@ func (p *plan) reject(line int, format string, args ...any) {
 	if line > 0 {
 		format = fmt.Sprintf("line %d: %s", line, format)
 	}
-	p.problems = append(p.problems, fmt.Errorf(format, args...))
+	p.problems = append(p.problems, advice.Errorf(format, args...))
 }
 
 // prunes reports whether an extra is to be removed, and otherwise lists it as kept.

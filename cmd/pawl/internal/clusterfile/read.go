@@ -237,7 +237,7 @@ func (c *cluster) readTopics(s *snapshot, wanted []string, all bool) error {
 		t := kclient.NewTopic(s.topicInfo[name])
 		if t.Replication < t.MaxReplication && !t.FollowsSize && s.isPawl() { // Kafka also counts the replicas that a reassignment adds
 			uneven = append(uneven, impact.Note(name, "the partitions of %s have %d to %d replicas, "+
-				"which counts as replication %[3]d: to make them equal, run pawl topic replicas %[1]s %[3]d",
+				"which counts as replication %[3]d: to make them equal, run `pawl topic replicas %[1]s %[3]d`",
 				name, t.Replication, t.MaxReplication))
 			t.Replication = t.MaxReplication
 		}

@@ -187,7 +187,7 @@ func (p *plan) createStep(name string, want topic) step {
 
 func (p *plan) resizeStep(name string, have, want topic) step {
 	if want.replication != 0 && want.replication != have.replication {
-		p.reject(want.line, "topic %s has replication %d, and apply moves no replicas: correct the file, or first run pawl topic replicas %[1]s %[3]d (on Kafka, reassign its partitions)",
+		p.reject(want.line, "topic %s has replication %d, and apply moves no replicas: correct the file, or first run `pawl topic replicas %[1]s %[3]d` (on Kafka, reassign its partitions)",
 			name, have.replication, want.replication)
 	}
 	if want.partitions != 0 && want.partitions < have.partitions {

@@ -88,7 +88,7 @@ func (p *plan) warnOfTrashedTopics() {
 	for _, t := range p.listTrash().Topics {
 		if has(p.want.topics, t.Topic) && !has(p.have.topics, t.Topic) {
 			notes = append(notes, impact.Note(t.Topic, "topic %s is in the trash, and apply creates an empty one: "+
-				"to get its records back, first run pawl topic undelete %s", t.Topic, t.TrashName))
+				"to get its records back, first run `pawl topic undelete %s`", t.Topic, t.TrashName))
 		}
 	}
 	p.warnings = append(p.warnings, impact.Summary(notes)...)

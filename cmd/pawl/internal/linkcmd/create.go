@@ -18,6 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link"
 	"github.com/pawlbroker/pawl/internal/units"
@@ -197,7 +198,7 @@ func (p *proposer) run(in invocation) error {
 	return cmp.Or(err, in.Print(result, func(w io.Writer) {
 		printPlan(w, plan)
 		if result.Applied {
-			fmt.Fprintf(w, "%s link %s; follow it with %s\n", verb, p.Name, terminal.Advice(w, "pawl link status "+p.Name))
+			fmt.Fprintf(w, "%s link %s; follow it with %s\n", verb, p.Name, terminal.Advice(w, advice.Sprintf("`pawl link status %s`", p.Name)))
 		}
 	}))
 }

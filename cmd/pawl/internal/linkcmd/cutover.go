@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link"
@@ -104,20 +105,20 @@ func (c *cutover) promote(in invocation) error {
 	case errors.Is(err, link.ErrBlocked):
 		err = fmt.Errorf("nothing was promoted: %s", p.Blockers[0])
 	case kclient.Retriable(err):
-		return fmt.Errorf("%w; repeat the command, or if the source is lost, run pawl link failover %s", err, in.name)
+		return advice.Errorf("%w; repeat the command, or if the source is lost, run `pawl link failover %s`", err, in.name)
 	case err != nil:
 		return err
 	}
 	passed := err == nil
 	if passed && slices.ContainsFunc(p.Notes, func(n link.Note) bool { return n.Blocking }) {
-		err = fmt.Errorf("topics that were promoted earlier may lack what the source has accepted since; see pawl link status %s", in.name)
+		err = advice.Errorf("topics that were promoted earlier may lack what the source has accepted since; see `pawl link status %s`", in.name)
 	}
 	return cmp.Or(err, in.Print(promoteResult{passed && !c.DryRun, p}, func(w io.Writer) {
 		printLines(w, "problem", p.Blockers...)
 		if passed {
 			printLines(w, "warning", impact.Abridge(p.Warnings)...)
 			printNotes(w, p.Notes)
-			printLines(w, "not compared", fmt.Sprintf("all but the last records of each partition; before you shut the source down, pawl link verify %s reads them all", in.name))
+			printLines(w, "not compared", advice.Sprintf("all but the last records of each partition; before you shut the source down, `pawl link verify %s` reads them all", in.name))
 			fmt.Fprintf(w, "%s %s of link %s\n", verb, plural.Count(len(p.Topics), "topic"), in.name)
 		}
 	}))
@@ -220,7 +221,7 @@ func (c *cutover) delete(in invocation) error {
 		return err
 	}
 	if mirrors := readOnly(links[0]); len(mirrors) > 0 {
-		return fmt.Errorf("topic %s is still a read-only mirror; first run pawl link promote %s or pawl link failover %[2]s", mirrors[0].Name, in.name)
+		return advice.Errorf("topic %s is still a read-only mirror; first run `pawl link promote %s` or `pawl link failover %[2]s`", mirrors[0].Name, in.name)
 	}
 	plan := fmt.Sprintf("Delete link %s, and keep its %s.", in.name, plural.Count(len(links[0].Topics), "topic"))
 	return c.runLossless(in, plan, func() error {

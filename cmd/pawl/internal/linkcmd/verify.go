@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/link"
 )
 
@@ -34,7 +35,7 @@ func verify(in invocation, topics []string) error {
 	}
 	status := links[0]
 	if len(status.Topics) == 0 {
-		return fmt.Errorf("link %s has no mirror to compare; see pawl link status %[1]s", in.name)
+		return advice.Errorf("link %s has no mirror to compare; see `pawl link status %[1]s`", in.name)
 	}
 	in.Progress("comparing records")
 	v, err := link.Verify(in.client, in.name, topics)
@@ -83,7 +84,7 @@ func checkPromoted(in invocation, s link.Status) error {
 		return fmt.Errorf("cannot check the source for new records: %w", err)
 	}
 	if len(v.Differences) > 0 {
-		return fmt.Errorf("partition %v has changed on the source since the promotion; see pawl link verify %s", v.Differences[0].TopicPartition, in.name)
+		return advice.Errorf("partition %v has changed on the source since the promotion; see `pawl link verify %s`", v.Differences[0].TopicPartition, in.name)
 	}
 	var late []link.Note
 	err = in.retry(func() (err error) {

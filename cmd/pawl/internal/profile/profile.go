@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 const (
@@ -71,7 +72,7 @@ func (s Store) File(name string) (string, error) {
 	}
 	info, err := os.Stat(path)
 	if err == nil && info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows" {
-		return "", fmt.Errorf("other users have access to profile %q: run chmod 600 %q", name, path)
+		return "", advice.Errorf("other users have access to profile %q: run `chmod 600 %s`", name, path)
 	}
 	return path, explain(name, err)
 }
@@ -81,7 +82,7 @@ func explain(name string, err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("unknown profile %q: pawl profile list has the names", name)
 	case errors.Is(err, fs.ErrExist):
-		return fmt.Errorf("profile %q already exists: edit its file, or run pawl profile delete %[1]s", name)
+		return advice.Errorf("profile %q already exists: edit its file, or run `pawl profile delete %[1]s`", name)
 	}
 	return err
 }

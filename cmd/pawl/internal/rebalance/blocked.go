@@ -6,6 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // BlockedNotices tells the user why moves cannot proceed or are slow, also when there is no terminal for
@@ -20,7 +21,7 @@ type BlockedNotices struct {
 func (n *BlockedNotices) Print(m wire.BalanceMove) {
 	cause, cancel := m.Blocked, "pawl cluster rebalance --cancel"
 	if m.Manual {
-		cause, cancel = cmp.Or(cause, m.Limit), fmt.Sprintf("pawl cluster move %s %d --cancel", m.Topic, m.Partition)
+		cause, cancel = cmp.Or(cause, m.Limit), advice.Sprintf("`pawl cluster move %s %d --cancel`", m.Topic, m.Partition)
 	}
 	if cause == "" || n.printed[cause] {
 		return

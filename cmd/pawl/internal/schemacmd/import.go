@@ -14,6 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
@@ -195,16 +196,16 @@ func (r *importReport) print(w io.Writer) {
 	}
 	fmt.Fprintln(w, "note: the source does not list aliases, or other configs and modes of subjects without versions, so they are not copied")
 	if r.Mode != readWrite {
-		fmt.Fprintf(w, "the target is in mode %s like the source; allow new schemas with: pawl schema mode --set READWRITE --registry %s\n",
-			terminal.Quote(r.Mode), r.target)
+		fmt.Fprint(w, advice.Sprintf("the target is in mode %s like the source; allow new schemas with: `pawl schema mode --set READWRITE --registry %s`\n",
+			terminal.Quote(r.Mode), r.target))
 	}
 }
 
 func (r *importReport) err() error {
 	switch {
 	case len(r.Conflicts) > 0:
-		return fmt.Errorf("%s, and nothing was changed: import into an empty registry, or, if no stored record uses the target's ids, "+
-			"reset it with pawl topic delete %s --force --brokers TARGET", plural.Count(len(r.Conflicts), "conflict"), metadata.Schemas)
+		return advice.Errorf("%s, and nothing was changed: import into an empty registry, or, if no stored record uses the target's ids, "+
+			"reset it with `pawl topic delete %s --force --brokers TARGET`", plural.Count(len(r.Conflicts), "conflict"), metadata.Schemas)
 	case len(r.NotCopied) > 0:
 		return fmt.Errorf("%s cannot be copied", plural.Count(len(r.NotCopied), "item"))
 	}

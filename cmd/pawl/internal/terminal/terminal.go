@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,20 +54,6 @@ func Quote(text string) string {
 		return text
 	}
 	return strconv.Quote(text)
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// ShellQuote joins words into a command line, quoting those that a POSIX shell would split or expand.
-func ShellQuote(words ...string) string {
-	var quoted []string
-	for _, word := range words {
-		if !plainWord.MatchString(word) {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		quoted = append(quoted, word)
-	}
-	return strings.Join(quoted, " ")
 }
 
 type escaper struct {

@@ -113,7 +113,7 @@ func TestLateReplicaSetsItsTailAside(t *testing.T) {
 		t.Errorf("an export of nothing has succeeded: %s", out)
 	}
 	requireContains(t, c.MustRun("dump", "--records", dir, "--topic", "orders"), `"doubtful"`)
-	runAdvice(t, advice, `rm -r '.+'`)
+	runAdvice(t, advice, `rm -r .+/set-aside'?`)
 	testcluster.Await(t, func() error {
 		if out, err := c.Run("cluster", "health"); err != nil || strings.Contains(out, notice) {
 			return fmt.Errorf("health is not clean: %s", out)

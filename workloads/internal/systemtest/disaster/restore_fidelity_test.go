@@ -60,7 +60,7 @@ func TestRestoreSaysWhatItsPlanLoses(t *testing.T) {
 	restore, r := "backup restore --yes --only-schemas --from "+url, registryOf(c.Cluster)
 	_, err := r.DeleteSubject(t.Context(), "orders-value", false)
 	must(t, err)
-	c.expect(0, restore, "With 0 schemas", `pawl schema delete "orders-value" --version 1 --permanent`)
+	c.expect(0, restore, "With 0 schemas", `pawl schema delete orders-value --version 1 --permanent`)
 	_, err = r.DeleteVersion(t.Context(), "orders-value", 1, true)
 	must(t, err)
 	c.expect(0, restore, "and 1 schema")

@@ -89,7 +89,7 @@ func mountLate(t *testing.T, writer, beforeMount string, afterMount ...string) *
 }
 
 func electAsAdvised(t *testing.T, c *testcluster.Cluster) {
-	c.AwaitOutput("pawl cluster elect TOPIC PARTITION --unclean", "cluster", "health")
+	c.AwaitOutput("accept data loss with pawl cluster elect ", "cluster", "health")
 	t.Log(c.MustRun("cluster", "elect", "late", "0", "--unclean"))
 }
 
