@@ -4,9 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	library "github.com/santhosh-tekuri/jsonschema/v6"
@@ -25,13 +23,26 @@ var errNotImported = errors.New("it is not among the schema's references, and fi
 
 // compile returns the root node of a schema. digest identifies the text together with its imports.
 func compile(text string, imports []schema.Import, digest [sha256.Size]byte, a *memory.Allowance) (*node, error) {
-	l := newLoader(imports)
-	l.memory = a
+	l := newLoader(imports, a)
+	compiled, err := l.compile(text)
+	// Only the library knows exactly which ids count, so a schema that it accepts is never changed.
+	if isDuplicateError(err) {
+		l = newLoader(imports, a)
+		l.separatesCopies = true
+		compiled, err = l.compile(text)
+	}
+	if err != nil {
+		return nil, describeCompileError(err)
+	}
+	return buildGraph(compiled, l.census.anchors, digest, a)
+}
+
+func (l *loader) compile(text string) (*library.Schema, error) {
 	document, err := l.read(text)
 	if err != nil {
 		return nil, err
 	}
-	patterns := patternCache{byText: map[string]*pattern{}, memory: a}
+	patterns := patternCache{byText: map[string]*pattern{}, memory: l.memory}
 	compiler := library.NewCompiler()
 	compiler.DefaultDraft(library.Draft7)
 	compiler.UseLoader(l)
@@ -39,11 +50,7 @@ func compile(text string, imports []schema.Import, digest [sha256.Size]byte, a *
 	if err := compiler.AddResource(baseURL, document); err != nil {
 		return nil, err
 	}
-	compiled, err := compiler.Compile(baseURL)
-	if err != nil {
-		return nil, describeCompileError(err)
-	}
-	return buildGraph(compiled, l.census.anchors, digest, a)
+	return compiler.Compile(baseURL)
 }
 
 func describeCompileError(err error) error {
@@ -63,10 +70,11 @@ type loader struct {
 	addresses, texts map[string]string
 	census           *census // counts the contents of all documents read, to enforce the size limits
 	memory           *memory.Allowance
+	separatesCopies  bool
 }
 
-func newLoader(imports []schema.Import) *loader {
-	l := &loader{addresses: map[string]string{}, texts: map[string]string{}, census: newCensus()}
+func newLoader(imports []schema.Import, a *memory.Allowance) *loader {
+	l := &loader{addresses: map[string]string{}, texts: map[string]string{}, census: newCensus(), memory: a}
 	base := url.URL{Scheme: "registry", Path: "/"}
 	for _, imported := range imports {
 		name, _, _ := strings.Cut(imported.Name, "#")
@@ -108,6 +116,9 @@ func (l *loader) read(text string) (any, error) {
 	if err := l.memory.Charge(l.census.compileBytes() - before.compileBytes()); err != nil {
 		return nil, err
 	}
+	if l.separatesCopies {
+		separateCopies(document)
+	}
 	return document, l.bindRefs(document, false)
 }
 
@@ -117,7 +128,6 @@ func (l *loader) read(text string) (any, error) {
 // belowURN says that the nearest absolute $id is a URN, such as urn:shop:order. The library resolves every relative
 // $ref there to the URN itself, so bindRefs rejects one that names a document which is not imported.
 func (l *loader) bindRefs(subschema any, belowURN bool) error {
-	children, _ := subschema.([]any)
 	object, _ := subschema.(map[string]any)
 	for _, key := range []string{"id", "$id"} {
 		id, _ := object[key].(string)
@@ -133,20 +143,29 @@ func (l *loader) bindRefs(subschema any, belowURN bool) error {
 			return fmt.Errorf("$ref %s: %w", quote(ref), errNotImported)
 		}
 	}
-	for key, member := range object {
-		switch key {
-		case "const", "enum", "default", "examples": // These hold data, in which "$ref" is an ordinary key.
-		case "properties", "patternProperties", "definitions", "$defs", "dependencies", "dependentSchemas":
-			named, _ := member.(map[string]any)
-			children = slices.AppendSeq(children, maps.Values(named))
-		default:
-			children = append(children, member)
-		}
-	}
-	for _, child := range children {
+	for _, child := range subschemas(subschema) {
 		if err := l.bindRefs(child, belowURN); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// subschemas returns the values directly inside a subschema or a list that may be or hold subschemas, in a fixed order.
+func subschemas(value any) []any {
+	children, _ := value.([]any)
+	object, _ := value.(map[string]any)
+	for _, key := range sortedKeys(object) {
+		switch key {
+		case "const", "enum", "default", "examples": // These hold data, in which "$ref" is an ordinary key.
+		case "properties", "patternProperties", "definitions", "$defs", "dependencies", "dependentSchemas":
+			named, _ := object[key].(map[string]any)
+			for _, name := range sortedKeys(named) {
+				children = append(children, named[name])
+			}
+		default:
+			children = append(children, object[key])
+		}
+	}
+	return children
 }

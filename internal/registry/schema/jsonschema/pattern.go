@@ -124,7 +124,6 @@ func parseGoSyntax(text string) (*syntax.Regexp, error) {
 }
 
 var (
-	escapeSequence = regexp.MustCompile(`\\u[0-9a-fA-F]{4}|\\.`)
 	ignoreCaseFlag = regexp.MustCompile(`\(\?[msU]*i`)
 	beyondASCII    = regexp.MustCompile(`[^\x00-\x7f]|\\x\{`)
 )
@@ -132,16 +131,6 @@ var (
 // parseSize is the cost of parsing a pattern, in which a Unicode class expands to hundreds of ranges.
 func parseSize(text string) int {
 	return len(text) + 100*(strings.Count(text, `\p`)+strings.Count(text, `\P`))
-}
-
-// goSyntax rewrites ECMAScript's \u00e9 as \x{00e9}.
-func goSyntax(text string) string {
-	return escapeSequence.ReplaceAllStringFunc(text, func(escape string) string {
-		if len(escape) == len(`\u0000`) {
-			return `\x{` + escape[2:] + `}`
-		}
-		return escape
-	})
 }
 
 // programSize estimates the instructions to which an expression compiles. A counted repetition copies its operand.

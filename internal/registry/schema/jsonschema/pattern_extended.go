@@ -15,7 +15,7 @@ const positiveGroup, negativeGroup = "pawl_lookahead_is", "pawl_lookahead_not"
 
 var (
 	// patternToken matches quoted text, an escape, a character class or the start of a lookahead.
-	patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|` + escapeToken.String() + `|\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]\\])*\]|\(\?[=!]`)
+	patternToken = regexp.MustCompile(`(?s)\\Q.*?(?:\\E|$)|` + escapeToken.String() + `|` + classToken + `|\(\?[=!]`)
 	escapeToken  = regexp.MustCompile(`\\p\{\w+\}|\\.`)
 )
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 
 	"pgregory.net/rapid"
 
@@ -44,6 +45,43 @@ func TestPatternsOfGenerators(t *testing.T) {
 func compiledPattern(text string) *pattern {
 	p, _ := (&patternCache{byText: map[string]*pattern{}}).compile(text)
 	return p
+}
+
+func TestPatternsMeanWhatTheyDoInECMAScript(t *testing.T) {
+	for _, c := range []struct{ pattern, match, mismatch string }{
+		{`^\s$`, "\u00a0", "\u0085"},
+		{`^\S+$`, "a\u200b", "a\u00a0b"},
+		{`^[\p{L}\s]+$`, "山田\u3000太郎", "a1"},
+		{`^[\s-a]+$`, "-\ufeffa", "b"},
+		{`^[^\S\n]$`, "\u2003", "\n"},
+		{`^(?!\s)[\s\S]+$`, "a\u00a0", "\u00a0a"},
+		{`^\\s$`, `\s`, `\ `},
+		{`^\ud83d\ude00$`, "😀", "😁"},
+		{`^[\uD83D\uDE00-\u{1f602}]$`, "😁", "😃"},
+		{`^[^]$`, "\n", ""},
+		{`^[^]*[a-z]$`, "]\na", "1"},
+		{`^[^][^]\s$`, "]]\v", "]] x"},
+		// These are not ECMAScript, and keep their meaning in RE2.
+		{`^[^]]$`, "a", "]"},
+		{`^[^][]$`, "a", "["},
+		{`^\Q\s\E$`, `\s`, " "},
+		{`(?i)^a\sb$`, "A B", "ab"},
+	} {
+		p := compiledPattern(c.pattern)
+		if p == nil || !p.MatchString(c.match) || p.MatchString(c.mismatch) {
+			t.Errorf("%s must match %q and not %q", c.pattern, c.match, c.mismatch)
+		}
+	}
+}
+
+func TestSpaceClassesAreComplements(t *testing.T) {
+	space, nonSpace := compiledPattern(`[\s]`), compiledPattern(`[\S]`)
+	for r := range rune(0x10100) {
+		want := unicode.Is(unicode.Z, r) || strings.ContainsRune("\t\n\v\f\r\ufeff", r)
+		if space.MatchString(string(r)) != want || nonSpace.MatchString(string(r)) == want {
+			t.Errorf("%U: want a space: %v", r, want)
+		}
+	}
 }
 
 // model is an expression, and the positions at which its matches from a position end.
