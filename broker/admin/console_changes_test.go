@@ -167,6 +167,13 @@ func TestTopicChanges(t *testing.T) {
 	f.expectChange(configure, `{"configs":{"retention.ms":"604800001","cleanup.policy":""}}`, 200, `"warnings":[]`)
 	f.expectChange(configure, `{"configs":{"cleanup.policy":"delete"}}`, 428, "beyond retention")
 
+	f.expectChange(configure, `{"configs":{"retention.ms":"8d"}}`, 200, `"warnings":[]`)
+	f.expect("topics/t/configs", 200, `"name":"retention.ms","value":"691200000"`)
+	f.expectChange(configure, `{"configs":{"retention.bytes":"1GB"}}`, 400, "ambiguous")
+
+	for _, route := range []string{"DELETE topics/t", configure, "POST topics/t/records"} {
+		f.expectChange(route+"?topicId=AAAAAAAAAAAAAAAAAAAAAg", `{"confirm":"t"}`, 409, "is now another topic")
+	}
 	f.expectChange("DELETE topics/t", "", 428, "cannot be undone")
 	f.expectChange("DELETE topics/t", `{"confirm":"t"}`, 200, `"warnings":[]`)
 	f.expectChange("DELETE topics/t", `{"confirm":"t"}`, 404, "does not exist")

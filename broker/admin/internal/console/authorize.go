@@ -43,9 +43,14 @@ func (r *request) authorizedGroupID() (string, error) {
 	return id, r.caller.Require(opDescribe, groupResource, id)
 }
 
-// authorizedTopic is authorizedTopicNamed for the topic in the URL path.
+// authorizedTopic is authorizedTopicNamed for the topic in the URL path. If the parameter topicId is given, the topic must have
+// that id, so that a page which stays open changes no later topic of the same name.
 func (r *request) authorizedTopic(op kmsg.ACLOperation) (*metadata.Topic, error) {
-	return r.authorizedTopicNamed(op, r.pathValue("topic"))
+	t, err := r.authorizedTopicNamed(op, r.pathValue("topic"))
+	if err == nil && r.query.Has("topicId") && r.query.Get("topicId") != t.ID.String() {
+		return nil, access.Errorf(http.StatusConflict, "topic %s is now another topic, with the id %s, so nothing was changed", t.Name, t.ID)
+	}
+	return t, err
 }
 
 // authorizedTopicNamed returns a topic, if the caller may perform op on it. It authorizes first, so that the

@@ -118,7 +118,7 @@ func kafkaError(err error, message string) error {
 	switch code {
 	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TopicDeletionDisabled:
 		status = http.StatusForbidden
-	case kerr.UnknownTopicOrPartition, kerr.GroupIDNotFound:
+	case kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.GroupIDNotFound:
 		status = http.StatusNotFound
 	case kerr.TopicAlreadyExists, kerr.NonEmptyGroup, kerr.UnknownMemberID, kerr.RebalanceInProgress:
 		status = http.StatusConflict

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -69,9 +70,30 @@ type groupDetail struct {
 }
 
 func listGroups(r *request) (any, error) {
+	if r.query.choiceParam("sort", "id", "lag") == "lag" {
+		groups := searchGroups(r, r.mayDescribeTopic)
+		// An unknown lag may be the highest.
+		lag := func(g *group) int64 { return *cmp.Or(g.Lag, new(int64(math.MaxInt64))) }
+		slices.SortStableFunc(groups, func(a, b *group) int { return cmp.Compare(lag(b), lag(a)) })
+		return paginate(&r.query, groups), nil
+	}
 	selected := paginate(&r.query, findGroups(r, r.query.matchesSearch))
 	describeGroups(r, selected.Items, r.mayDescribeTopic)
 	return selected, nil
+}
+
+// maxSearchedGroups bounds the groups that are described for one list. No Kafka request lists groups by topic or by lag.
+const maxSearchedGroups = 5000
+
+// searchGroups returns the groups that match the search parameter, described for the topics that shows selects.
+func searchGroups(r *request, shows func(topic string) bool) []*group {
+	groups := findGroups(r, r.query.matchesSearch)
+	if len(groups) > maxSearchedGroups {
+		r.warn("only the first %d of %d groups were examined; search by name to find the others", maxSearchedGroups, len(groups))
+		groups = groups[:maxSearchedGroups]
+	}
+	describeGroups(r, groups, shows)
+	return groups
 }
 
 func getGroup(r *request) (any, error) {

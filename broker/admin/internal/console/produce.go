@@ -1,15 +1,21 @@
 package console
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/internal/web/access"
 	"github.com/pawlbroker/pawl/broker/internal/web/buffers"
+	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // newRecord is the body of a request to produce one record.
@@ -68,13 +74,59 @@ func produceRecord(r *request, _ *kadm.Client, body newRecord) (any, error) {
 		}
 	}
 
-	err = r.caller.Produce(r.ctx, record)[0]
+	err = r.produce(t, record)
 	detail := fmt.Sprintf("produce a record of %d bytes", len(record.Key)+len(record.Value))
 	if err == nil {
 		detail += fmt.Sprintf(" at partition %d, offset %d", record.Partition, record.Offset)
 	}
 	r.caller.AuditChange("TOPIC", t.Name, detail, err)
 	return producedRecord{record.Partition, record.Offset}, kafkaError(err, "")
+}
+
+// produce writes a record, and says with an error whether it may have been written. The Kafka client would retry a partition
+// that has too few in-sync replicas until the call's deadline, and then report only that.
+func (r *request) produce(t *metadata.Topic, record *kgo.Record) error {
+	record.Partition = r.choosePartition(t, record)
+	if cause := whyUnwritable(r.image, t, record.Partition); cause != "" {
+		return access.Errorf(http.StatusServiceUnavailable, "the record was not written: %s", cause)
+	}
+	err := r.caller.Produce(r.ctx, record)[0]
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	image, _ := r.node.Metadata()
+	cause := cmp.Or(whyUnwritable(image, t, record.Partition), fmt.Sprintf("partition %d did not acknowledge it within %v", record.Partition, callTimeout))
+	return access.Errorf(http.StatusServiceUnavailable, "the record may have been written, so look for it before you repeat this: %s", cause)
+}
+
+// choosePartition returns the record's own partition, that of its key, or else a random one that is writable if any is.
+func (r *request) choosePartition(t *metadata.Topic, record *kgo.Record) int32 {
+	if record.Partition >= 0 {
+		return record.Partition
+	}
+	if record.Key != nil {
+		return int32(kgo.StickyKeyPartitioner(nil).ForTopic(t.Name).Partition(record, int(t.Partitions)))
+	}
+	for _, partition := range rand.Perm(int(t.Partitions)) {
+		if whyUnwritable(r.image, t, int32(partition)) == "" {
+			return int32(partition)
+		}
+	}
+	return 0
+}
+
+// whyUnwritable returns why a partition rejects records with acks=all, or "" if the metadata shows no reason.
+func whyUnwritable(image metadata.Image, t *metadata.Topic, partition int32) string {
+	p, ok := image.Partition(t.ID, partition)
+	switch {
+	case !ok:
+		return "the topic was deleted"
+	case p.Leader < 0:
+		return fmt.Sprintf("partition %d has no leader", partition)
+	case len(p.ISR) < image.EffectiveMinISR(p):
+		return fmt.Sprintf("partition %d has only %d of the %d in-sync replicas that min.insync.replicas requires", partition, len(p.ISR), image.EffectiveMinISR(p))
+	}
+	return ""
 }
 
 // encode returns the bytes of a key or a value, which are nil if p is. field names it in errors.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/registry/schema"
 	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
@@ -15,10 +16,10 @@ func newDecodeFunc(r *request) decodeFunc {
 		return nil
 	}
 	ctx, codec := r.ctx, r.cfg.Schemas.Codec()
-	return func(data, header []byte) *decoded {
+	return func(data, header []byte, notation schema.Notation) *decoded {
 		lookupCtx, cancel := context.WithTimeout(ctx, nodeTimeout)
 		defer cancel()
-		result, err := codec.Decode(lookupCtx, data, header, maxDecodedBytes)
+		result, err := codec.In(notation).Decode(lookupCtx, data, header, maxDecodedBytes)
 		if errors.Is(err, serde.ErrNoSchema) {
 			return nil
 		}

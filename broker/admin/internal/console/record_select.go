@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 
 	"github.com/pawlbroker/pawl/internal/memory"
@@ -23,11 +22,11 @@ type decoded struct {
 }
 
 // decodeFunc decodes data by the schema that it or its header names. It returns nil if they name none.
-type decodeFunc func(data, header []byte) *decoded
+type decodeFunc func(data, header []byte, notation schema.Notation) *decoded
 
 // selector decodes and filters records, and converts those that match.
 type selector struct {
-	contains      []byte // required in the key or the value
+	contains      []byte // required in the key or the value, either stored or decoded
 	conditions    []condition
 	decode        decodeFunc // nil if there is no registry
 	maxFieldBytes int        // size to which keys and values are truncated
@@ -35,15 +34,16 @@ type selector struct {
 
 // view returns the view of a record of batch b, or false if the record does not match.
 func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordView, bool) {
-	if !bytes.Contains(e.Value, s.contains) && !bytes.Contains(e.Key, s.contains) {
+	key, value := s.decodePart(e, serde.Key, schema.Readable), s.decodePart(e, serde.Value, schema.Readable)
+	if !s.isContainedIn(e.Key, key) && !s.isContainedIn(e.Value, value) {
 		return recordView{}, false
 	}
-	key, value := s.decodePart(e, e.Key, serde.Key), s.decodePart(e, e.Value, serde.Value)
 	if len(s.conditions) > 0 {
+		parts := s.searchedParts(e, key, value)
 		var matches bool
 		// A record that exceeds the largest allowance is shown, rather than hidden.
 		err := memory.Run(context.Background(), func(a *memory.Allowance) error {
-			matches = s.meetsConditions(a, e, key, value)
+			matches = s.meetsConditions(a, e, parts)
 			return nil
 		})
 		if err == nil && !matches {
@@ -60,34 +60,64 @@ func (s *selector) view(partition int32, b record.Batch, e codec.Entry) (recordV
 	return view, true
 }
 
-// meetsConditions reports whether all conditions hold for a record. key and value are the results of decodePart.
-func (s *selector) meetsConditions(a *memory.Allowance, e codec.Entry, key, value *decoded) bool {
-	var keyFields, valueFields fields // parsed on first use
+func (s *selector) isContainedIn(data []byte, d *decoded) bool {
+	return bytes.Contains(data, s.contains) || d != nil && bytes.Contains(d.JSON, s.contains)
+}
+
+// searchedPart is a key or a value in the notation in which a condition compares it.
+type searchedPart struct {
+	part     serde.Part
+	notation schema.Notation
+}
+
+// searchedParts adds to a record's readable key and value the other notation, where a condition needs it.
+func (s *selector) searchedParts(e codec.Entry, key, value *decoded) map[searchedPart]*decoded {
+	parts := map[searchedPart]*decoded{{serde.Key, schema.Readable}: key, {serde.Value, schema.Readable}: value}
 	for _, c := range s.conditions {
-		var holds bool
-		switch c.part {
-		case "header":
-			holds = anyHeaderMatches(e, c)
-		case "key":
-			if keyFields.root == nil {
-				keyFields = fieldsOf(a, e.Key, key)
-			}
-			holds = c.holdsIn(keyFields)
-		default:
-			if valueFields.root == nil {
-				valueFields = fieldsOf(a, e.Value, value)
-			}
-			holds = c.holdsIn(valueFields)
+		searched := c.searchedPart()
+		if _, ok := parts[searched]; ok {
+			continue
 		}
-		if !holds {
+		d := parts[searchedPart{searched.part, schema.Readable}]
+		if d != nil && d.Format == schema.Avro {
+			d = s.decodePart(e, searched.part, searched.notation)
+		}
+		parts[searched] = d
+	}
+	return parts
+}
+
+// meetsConditions reports whether all conditions hold for a record. parts is the result of searchedParts.
+func (s *selector) meetsConditions(a *memory.Allowance, e codec.Entry, parts map[searchedPart]*decoded) bool {
+	parsed := map[searchedPart]fields{} // on first use
+	for _, c := range s.conditions {
+		if c.part == "header" {
+			if !anyHeaderMatches(e, c) {
+				return false
+			}
+			continue
+		}
+		searched := c.searchedPart()
+		if _, ok := parsed[searched]; !ok {
+			parsed[searched] = fieldsOf(a, dataOf(e, searched.part), parts[searched])
+		}
+		if !c.holdsIn(parsed[searched]) {
 			return false
 		}
 	}
 	return true
 }
 
-// decodePart decodes data, the key or the value of e. It returns nil if that is null or names no schema.
-func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *decoded {
+func dataOf(e codec.Entry, part serde.Part) []byte {
+	if part == serde.Key {
+		return e.Key
+	}
+	return e.Value
+}
+
+// decodePart decodes the key or the value of e. It returns nil if that is null or names no schema.
+func (s *selector) decodePart(e codec.Entry, part serde.Part, notation schema.Notation) *decoded {
+	data := dataOf(e, part)
 	if s.decode == nil || data == nil {
 		return nil
 	}
@@ -97,7 +127,7 @@ func (s *selector) decodePart(e codec.Entry, data []byte, part serde.Part) *deco
 			header = value
 		}
 	}
-	return s.decode(data, header)
+	return s.decode(data, header, notation)
 }
 
 // fieldsOf parses the decoded JSON of a key or a value if there is any, and otherwise its raw data.
@@ -110,7 +140,9 @@ func fieldsOf(a *memory.Allowance, data []byte, d *decoded) fields {
 		return parseFields(nil)
 	}
 	f := parseFields(data)
-	f.wrapsUnions = isDecoded && cmp.Or(d.Format, schema.Avro) == schema.Avro
+	if isDecoded {
+		f.format = d.Format
+	}
 	return f
 }
 

@@ -201,7 +201,7 @@ func (r *request) registeredVersion(subject string, version int32) (*serde.Regis
 	if err := r.registry().RequireRead(subject); err != nil {
 		return nil, err
 	}
-	registered, err := r.cfg.Schemas.Codec().ByVersion(r.ctx, subject, version)
+	registered, err := r.cfg.Schemas.Codec().In(schema.Readable).ByVersion(r.ctx, subject, version)
 	return registered, registryError(err)
 }
 

@@ -2,10 +2,6 @@ package console
 
 import "slices"
 
-// maxSearchedGroups bounds the groups that are described to find those of one topic. No Kafka request lists
-// groups by topic.
-const maxSearchedGroups = 5000
-
 // topicGroup is a group that consumes a topic. Its lag and members are those in that topic.
 type topicGroup struct {
 	*group
@@ -19,12 +15,7 @@ func listTopicGroups(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups := findGroups(r, r.query.matchesSearch)
-	if len(groups) > maxSearchedGroups {
-		r.warn("only the first %d of %d groups were examined; search by name to find the others", maxSearchedGroups, len(groups))
-		groups = groups[:maxSearchedGroups]
-	}
-	describeGroups(r, groups, func(topic string) bool { return topic == t.Name })
+	groups := searchGroups(r, func(topic string) bool { return topic == t.Name })
 	groups = slices.DeleteFunc(groups, func(g *group) bool { return len(g.positions) == 0 })
 	return mapPage(paginate(&r.query, groups), func(g *group) topicGroup {
 		clients := []string{}

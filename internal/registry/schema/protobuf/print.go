@@ -283,7 +283,7 @@ func (p *printer) field(field protoreflect.FieldDescriptor) {
 	if field.HasDefault() {
 		options = append(options, "default = "+scalarText(field, field.Default()))
 	}
-	if !field.IsExtension() && field.JSONName() != defaultJSONName(field.Name()) {
+	if !field.IsExtension() && field.JSONName() != JSONName(string(field.Name())) {
 		options = append(options, "json_name = "+quote(field.JSONName()))
 	}
 	suffix := bracketed(append(options, p.options(field.Options(), field.FullName().Parent())...))
@@ -321,8 +321,8 @@ func (p *printer) fieldType(field protoreflect.FieldDescriptor) string {
 	return field.Kind().String()
 }
 
-// defaultJSONName removes underscores and capitalizes the letter after each.
-func defaultJSONName(name protoreflect.Name) string {
+// JSONName returns the default name of a field in JSON: it removes underscores and capitalizes the letter after each.
+func JSONName(name string) string {
 	words := strings.Split(string(name), "_")
 	for i, word := range words {
 		if i > 0 && word != "" {

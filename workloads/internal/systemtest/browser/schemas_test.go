@@ -21,19 +21,23 @@ import (
 // avroString encodes a string of less than 64 bytes.
 func avroString(s string) []byte { return append([]byte{byte(2 * len(s))}, s...) }
 
-// createSchemas registers subjects in each format, and fills the topic customers with Avro records.
-func createSchemas(t *testing.T, c *testcluster.Cluster) {
+// registerFunc returns a function that registers a schema, and returns the prefix of its records.
+func registerFunc(t *testing.T, c *testcluster.Cluster) func(subject string, format schema.Format, text string, references ...registrywire.Reference) []byte {
 	client := &registry.Client{Send: c.Client().SeedBrokers()[0].Request, Parse: formats.Parse, Backoff: func(ctx context.Context, retry int) error {
 		time.Sleep(registry.Delay(retry))
 		return ctx.Err()
 	}}
-	// register returns the prefix of the schema's records.
-	register := func(subject string, format schema.Format, text string, references ...registrywire.Reference) []byte {
+	return func(subject string, format schema.Format, text string, references ...registrywire.Reference) []byte {
 		content := registrywire.Content{Format: format, Text: text, References: references}
 		registered, _, err := client.Register(t.Context(), registry.Submission{Subject: subject, Content: content})
 		check(t, err)
 		return []byte{0, 0, 0, 0, byte(registered.Schema.ID)}
 	}
+}
+
+// createSchemas registers subjects in each format, and fills the topic customers with Avro records.
+func createSchemas(t *testing.T, c *testcluster.Cluster) {
+	register := registerFunc(t, c)
 	register("address", schema.Avro, `{"type":"record","name":"Address","fields":[{"name":"city","type":"string"}]}`)
 	registerCustomer := func(lastFields string) []byte {
 		text := fmt.Sprintf(`{"type":"record","name":"Customer","fields":[{"name":"name","type":"string"},{"name":"address","type":"Address"},%s]}`, lastFields)

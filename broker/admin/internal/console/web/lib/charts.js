@@ -164,6 +164,7 @@ class Chart {
     return {
       ...this.#size(),
       ms: 1,
+      padding: [null, 32, null, null], // for half of a time label at the right edge
       legend: { show: false },
       cursor: { y: false, drag: { x: false }, sync: { key: "charts" } },
       scales: { y: { range: (_plot, _min, max) => [0, Math.max(1, max * 1.1)] } },

@@ -30,14 +30,26 @@ export function openDialog(view, { title, fields, label, submit, name }) {
   const confirmation = h("div", "stack");
   const failure = h("p", { className: "notice critical", role: "alert" });
   const submitButton = h("button", "primary", label);
+  const cancelButton = button("Cancel", () => dialog.close());
   const form = h("form", "stack", h("h2", {}, title), inputs, confirmation, failure,
-    h("footer", "inline", button("Cancel", () => dialog.close()), submitButton));
+    h("footer", "inline", cancelButton, submitButton));
   const dialog = h("dialog", { className: "card", ariaLabel: title, onclose: () => dialog.remove() }, form);
   /** @type {HTMLInputElement | undefined} */
   let typed;
 
-  /** @param {string} consequences */
-  function askForName(consequences) {
+  /**
+   * A request that was sent cannot be cancelled, so the dialog stays open for its result.
+   * @param {boolean} isBusy
+   */
+  function setBusy(isBusy) {
+    inputs.disabled = submitButton.disabled = cancelButton.disabled = isBusy;
+    dialog.setAttribute("closedby", isBusy ? "none" : "closerequest");
+  }
+
+  /** @param {string} message of the API */
+  function askForName(message) {
+    const text = message.replace(/ To proceed, .*$/, "");
+    const consequences = text.startsWith(`${name} `) ? text : sentence(text); // a name keeps its case
     const input = (typed = h("input", { autocomplete: "off", spellcheck: false }));
     input.oninput = () => (submitButton.disabled = input.value !== name);
     fill(confirmation, h("p", { className: "notice warning", role: "alert" }, withUnits(consequences)), field(`Type ${name} to confirm`, input));
@@ -58,17 +70,19 @@ export function openDialog(view, { title, fields, label, submit, name }) {
   form.onsubmit = async (event) => {
     event.preventDefault();
     fill(failure);
-    inputs.disabled = submitButton.disabled = true;
+    const focused = /** @type {HTMLElement} */ (document.activeElement);
+    setBusy(true);
     try {
-      if (await submit(typed?.value) !== "stay") dialog.close();
-      submitButton.disabled = false;
+      const result = await submit(typed?.value).finally(() => {
+        setBusy(false);
+        focused.focus(); // disabling a control takes its focus
+      });
+      if (result !== "stay") dialog.close();
     } catch (error) {
-      submitButton.disabled = false;
       if (isUnauthenticated(error)) view.onSignedOut();
-      else if (error instanceof APIError && error.status === confirmationRequired) askForName(sentence(error.message.replace(/ To proceed, .*$/, "")));
+      else if (error instanceof APIError && error.status === confirmationRequired) askForName(error.message);
       else fill(failure, sentence(messageOf(error)));
     }
-    inputs.disabled = false;
   };
   document.body.append(dialog);
   dialog.showModal();

@@ -44,7 +44,7 @@ export function settingWithUnit(name, value) {
 }
 
 /**
- * Adds units to the settings in a broker's message. The numbers stay, because forms take only those.
+ * Adds units to the settings in a broker's message. The numbers stay, because the message's units are rounded.
  * @param {string} text
  */
 export const withUnits = (text) => text.replace(/([a-z.]+)(?:=\d+\b| from "[^"]*" to "[^"]*"| differs: .*)/g, (mention, name) =>

@@ -1,6 +1,6 @@
 import { send, withQuery } from "../lib/api.js";
 import { groupMetrics, rangePicker, usageGrid, usageRanges } from "../lib/charts.js";
-import { pager, search } from "../lib/controls.js";
+import { pager, search, select } from "../lib/controls.js";
 import { actionButton, openDialog } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { count, groupLag, plural, sentence, time, unknown } from "../lib/format.js";
@@ -15,7 +15,8 @@ const maxTopics = 3;
 /** @param {View} view */
 export function groupsPage(view) {
   return [
-    heading("Consumer groups", "Lag is the number of retained records that a group has not committed or acknowledged.", search(view, "Search groups")),
+    heading("Consumer groups", "Lag is the number of retained records that a group has not committed or acknowledged.",
+      select(view, "sort", "Sort groups", { "": "By name", lag: "Highest lag first" }), search(view, "Search groups")),
     view.region(async (get) => {
       /** @type {API.Page<API.Group>} */
       const page = await get("groups", view.params);

@@ -3,8 +3,9 @@ import { field } from "../lib/controls.js";
 import { choice, done, openDialog, optionalNumber, parsePairs, textArea } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { link } from "../lib/ui.js";
-import { topicPath } from "./topic_actions.js";
+import { changePath } from "./topic_actions.js";
 /** @import { View } from "../lib/view.js" */
+/** @import { ShownTopic } from "./topic_actions.js" */
 
 /**
  * Returns the fields for a key or a value, and a function that reads them.
@@ -36,8 +37,9 @@ function payloadFields(title, topic) {
   };
 }
 
-/** @type {(view: View, name: string) => void} */
-export function produceRecord(view, name) {
+/** @type {(view: View, topic: ShownTopic) => void} */
+export function produceRecord(view, topic) {
+  const { name } = topic;
   const key = payloadFields("Key", name);
   const value = payloadFields("Value", name);
   const headers = textArea({ placeholder: "source=console" });
@@ -49,7 +51,7 @@ export function produceRecord(view, name) {
     fields: [key.element, value.element, field("Headers, one on each line", headers), field("Partition", partition)],
     async submit(confirm) {
       /** @type {API.Produced} */
-      const at = await send("POST", `${topicPath(name)}/records`, {
+      const at = await send("POST", changePath(topic, "/records"), {
         partition: optionalNumber(partition),
         key: key.read(),
         value: value.read(),

@@ -32,7 +32,7 @@ function toolbar(view) {
 /** @param {View} view */
 function queryOf({ params: { from, offset, time, partition, contains, where, uncommitted, after, before } }) {
   const startsAtNewest = !from || from === "live";
-  const shared = { partition, contains, committed: uncommitted && "false", where: where?.split(" && ") };
+  const shared = { partition, contains, committed: uncommitted && "false", where };
   if (after || before) return { ...shared, after, before, order: before ? "newest" : "oldest" };
   return {
     ...shared,

@@ -7,12 +7,20 @@ import { h } from "../lib/dom.js";
 /** @param {string} name */
 export const topicPath = (name) => `topics/${encodeURIComponent(name)}`;
 
+/**
+ * The topic that a page shows. A change names its id, and so fails if the name has since been given to another topic.
+ * @typedef {{name: string, id?: string}} ShownTopic
+ */
+
+/** @type {(topic: ShownTopic, below?: string) => string} */
+export const changePath = ({ name, id }, below = "") => withQuery(topicPath(name) + below, { topicId: id });
+
 /** @param {View} view */
 export function createTopic(view) {
   const name = h("input", { required: true, autocomplete: "off", spellcheck: false });
   const partitions = h("input", { type: "number", min: "1", max: "1000000", placeholder: "Default" });
   const replicas = h("input", { type: "number", min: "1", max: "32767", placeholder: "Default" });
-  const configs = textArea({ placeholder: "retention.ms=86400000" });
+  const configs = textArea({ placeholder: "retention.ms=1d" });
   openDialog(view, {
     title: "Create a topic",
     label: "Create",
@@ -30,16 +38,16 @@ export function createTopic(view) {
   });
 }
 
-/** @type {(view: View, name: string) => void} */
-export function deleteTopic(view, name) {
+/** @type {(view: View, topic: ShownTopic) => void} */
+export function deleteTopic(view, topic) {
   // The first request has no confirmation, so the API responds with the consequences.
   openDialog(view, {
     title: "Delete this topic",
     label: "Delete",
-    fields: [],
-    name,
+    fields: h("p", "muted", `${topic.name} has the id ${topic.id}.`),
+    name: topic.name,
     async submit(confirm) {
-      await send("DELETE", topicPath(name), { confirm });
+      await send("DELETE", changePath(topic), { confirm });
       location.hash = "#/topics";
     },
   }).click();
@@ -60,18 +68,18 @@ export function undeleteTopic(view, topic) {
   });
 }
 
-/** @type {(view: View, name: string, config: API.Config) => void} */
-export function editConfig(view, name, config) {
+/** @type {(view: View, topic: ShownTopic, config: API.Config) => void} */
+export function editConfig(view, topic, config) {
   const value = h("input", { className: "mono", value: config.value ?? "", spellcheck: false });
   const reset = h("input", { type: "checkbox", onchange: () => (value.disabled = reset.checked) });
   openDialog(view, {
     title: `Change ${config.name}`,
     label: "Save",
-    name,
+    name: topic.name,
     fields: [h("p", "muted", config.doc), field("Value", value),
       config.source === "DYNAMIC_TOPIC_CONFIG" && h("label", "checkbox", reset, "Use the cluster's default")],
     async submit(confirm) {
-      await send("PATCH", `${topicPath(name)}/configs`, { configs: { [config.name]: reset.checked ? null : value.value }, confirm });
+      await send("PATCH", changePath(topic, "/configs"), { configs: { [config.name]: reset.checked ? null : value.value }, confirm });
       done(view, `Changed ${config.name}.`);
     },
   });

@@ -49,13 +49,20 @@ const trashCard = (view, page) => card("", table(page.items, view.params.search 
 export function topicPage(view) {
   const name = view.params.name ?? "";
   const path = topicPath(name);
+  /** @type {string | undefined} */
+  let id;
+  const actions = [
+    actionButton(view, "Produce record", () => produceRecord(view, { name, id })),
+    actionButton(view, "Delete topic", () => deleteTopic(view, { name, id })),
+  ].filter((action) => action !== false);
+  actions.forEach((action) => (action.disabled = true)); // until the id is known
   return [
-    heading(name, link("topics", {}, "← All topics"),
-      actionButton(view, "Produce record", () => produceRecord(view, name)),
-      actionButton(view, "Delete topic", () => deleteTopic(view, name))),
+    heading(name, link("topics", {}, "← All topics"), actions),
     view.region(async (get) => {
       /** @type {API.Topic} */
       const topic = await get(path);
+      id = topic.id;
+      actions.forEach((action) => (action.disabled = false));
       return stats(
         ["Status", replicationBadge(topic)],
         ["Partitions", count(topic.partitions)],
@@ -69,7 +76,7 @@ export function topicPage(view) {
       Partitions: () => partitionPanel(view, name, `${path}/partitions`),
       Consumers: () => consumerPanel(view, `${path}/groups`),
       Charts: () => [h("div", "toolbar", rangePicker(view, usageRanges)), usageGrid(view, topicMetrics, `${path}/series`, "group")],
-      Configuration: () => configPanel(view, `${path}/configs`, (config) => editConfig(view, name, config)),
+      Configuration: () => configPanel(view, `${path}/configs`, (config) => editConfig(view, { name, id }, config)),
     }),
   ];
 }
