@@ -2,22 +2,30 @@ package security
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
-
-	"github.com/pawlbroker/pawl/broker/textfile"
 )
 
-const providerTimeout = 5 * time.Second
+const (
+	// providerTimeout bounds one request to the identity provider.
+	providerTimeout = 20 * time.Second
+	// providerRetryPause is the time between a failed request and the next.
+	providerRetryPause = 250 * time.Millisecond
+	// renewalWait is how long a login waits for a new token or key set, if the old one would also do.
+	renewalWait  = 2 * time.Second
+	maxRedirects = 5
+)
+
+// transientError is a failure of the provider that may pass: no response, or a status that asks for a retry.
+type transientError struct{ error }
+
+func isTransient(err error) bool { return errors.As(err, new(transientError)) }
 
 // endpoint is a URL of an identity provider, or a file in its place.
 type endpoint struct {
@@ -47,15 +55,13 @@ func newEndpoint(s settings, key string, options Properties, log *slog.Logger) (
 	return e, nil
 }
 
-// read returns the endpoint's document. If form is not nil, it posts it with the client's credentials. It
-// follows no redirect.
-func (e *endpoint) read(ctx context.Context, form url.Values, client userPassword) ([]byte, error) {
+// read returns the endpoint's document. If form is not nil, it posts it with the client's credentials, and follows no
+// redirect. Several logins share a request, so it does not end with any of them.
+func (e *endpoint) read(form url.Values, client userPassword) ([]byte, error) {
 	if e.path != "" {
 		return readRegularFile(e.path)
 	}
-	ctx, cancel := context.WithTimeout(ctx, providerTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, e.url.String(), strings.NewReader(form.Encode()))
+	req, err := http.NewRequest(http.MethodGet, e.url.String(), strings.NewReader(form.Encode()))
 	if err != nil {
 		return nil, err
 	}
@@ -64,88 +70,42 @@ func (e *endpoint) read(ctx context.Context, form url.Values, client userPasswor
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		req.SetBasicAuth(client.user, client.password)
 	}
-	transport := http.Transport{
-		Proxy:             http.ProxyFromEnvironment,
-		TLSClientConfig:   e.tls.clientConfig(e.url.Hostname()),
-		DisableKeepAlives: true,
+	checkRedirect := func(next *http.Request, via []*http.Request) error {
+		losesTLS := via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https"
+		if form != nil || losesTLS || len(via) > maxRedirects {
+			return http.ErrUseLastResponse
+		}
+		return nil
 	}
-	resp, err := transport.RoundTrip(req)
+	resp, err := (&http.Client{Transport: e, Timeout: providerTimeout, CheckRedirect: checkRedirect}).Do(req)
 	if err != nil {
-		return nil, err
+		err = errors.Unwrap(err) // without the URL, whose query may have a secret
+		if errors.As(err, new(*tls.CertificateVerificationError)) {
+			return nil, err
+		}
+		return nil, transientError{err}
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s responded with status %d", e.url.Host, resp.StatusCode)
-	}
-	return readDocument(resp.Body)
-}
-
-// tokenSource gets a client's tokens. A token is either given literally, read from a file at every use, or
-// requested by the OAuth client credentials grant and cached for half its lifetime.
-type tokenSource struct {
-	source *endpoint    // nil for a literal token, which is in cached
-	client userPassword // the client id and secret
-	form   url.Values   // the body of a token request
-
-	mu      sync.Mutex
-	cached  string
-	renewAt time.Time
-}
-
-func newTokenSource(s settings, options Properties, log *slog.Logger) (*tokenSource, error) {
-	const prefix = "sasl.oauthbearer."
-	if token := s.get(prefix + "token"); token != "" {
-		return &tokenSource{cached: token}, nil
-	}
-	hasTrustStore := options["ssl.truststore.location"]+options["ssl.truststore.certificates"] != ""
-	if location, pem := s.get("https.ca.location"), s.get("https.ca.pem"); location+pem != "" && !hasTrustStore { // librdkafka's
-		options = maps.Collect(maps.All(options))
-		options["ssl.ca.location"], options["ssl.ca.pem"] = location, pem
-	}
-	source, err := newEndpoint(s, prefix+"token.endpoint.url", options, log)
-	if err != nil {
+	if status := resp.StatusCode; status != http.StatusOK {
+		err := fmt.Errorf("%s responded with status %d", resp.Request.URL.Host, status)
+		if status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
+			err = transientError{err}
+		}
 		return nil, err
 	}
-	client := userPassword{
-		user:     cmp.Or(s.get(prefix+"client.credentials.client.id"), s.get(prefix+"client.id"), options["clientId"]),
-		password: cmp.Or(s.get(prefix+"client.credentials.client.secret"), s.get(prefix+"client.secret"), options["clientSecret"]),
+	data, err := readDocument(resp.Body)
+	if err != nil {
+		return nil, transientError{err}
 	}
-	t := &tokenSource{source: source, form: url.Values{"grant_type": {"client_credentials"}}, client: client}
-	if source.path == "" && (t.client.user == "" || t.client.password == "") {
-		return nil, s.errorf(prefix+"client.credentials.client.id", "the token endpoint needs a client id and secret")
-	}
-	if strings.EqualFold(s.get(prefix+"header.urlencode"), "true") {
-		t.client = userPassword{url.QueryEscape(t.client.user), url.QueryEscape(t.client.password)}
-	}
-	if scope := cmp.Or(s.get(prefix+"scope"), options["scope"]); scope != "" {
-		t.form.Set("scope", scope)
-	}
-	return t, nil
+	return data, nil
 }
 
-func (t *tokenSource) token(ctx context.Context) (string, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.source == nil || time.Now().Before(t.renewAt) {
-		return t.cached, nil
+// RoundTrip sends a request on a connection of its own, with the present TLS settings for its host.
+func (e *endpoint) RoundTrip(req *http.Request) (*http.Response, error) {
+	transport := http.Transport{
+		Proxy:             http.ProxyFromEnvironment,
+		TLSClientConfig:   e.tls.clientConfig(req.URL.Hostname()),
+		DisableKeepAlives: true,
 	}
-	data, err := t.source.read(ctx, t.form, t.client)
-	if err != nil {
-		// Not wrapped: a connection that the provider refuses must not look like a dead peer.
-		return "", fmt.Errorf("sasl.oauthbearer.token.endpoint.url: %v", err)
-	}
-	if t.source.path != "" {
-		return strings.TrimSpace(textfile.FirstLine(string(data))), nil
-	}
-	var grant struct {
-		Token   string      `json:"access_token"`
-		Seconds json.Number `json:"expires_in"`
-	}
-	if err := json.Unmarshal(data, &grant); err != nil || grant.Token == "" {
-		return "", errors.New("sasl.oauthbearer.token.endpoint.url: the response has no access token")
-	}
-	seconds, _ := grant.Seconds.Int64() // a token without a lifetime is not reused
-	t.cached = grant.Token
-	t.renewAt = time.Now().Add(time.Duration(seconds) * time.Second / 2)
-	return t.cached, nil
+	return transport.RoundTrip(req)
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -169,9 +170,24 @@ func (a *App) options() ([]kgo.Opt, *tls.Config, error) {
 	opts := []kgo.Opt{kgo.ClientID(cmp.Or(a.config["client.id"], "pawl"))}
 	tlsConfig, mechanism, err := a.config.credentials()
 	if mechanism != nil {
+		if mechanism.Name() == "OAUTHBEARER" {
+			mechanism = timedLogin{mechanism, a.timeout.Duration}
+		}
 		opts = append(opts, kgo.SASL(mechanism))
 	}
 	return opts, tlsConfig, err
+}
+
+// timedLogin lets a login wait for an identity provider for --timeout. franz-go's context has no deadline.
+type timedLogin struct {
+	sasl.Mechanism
+	timeout time.Duration
+}
+
+func (l timedLogin) Authenticate(ctx context.Context, addr string) (sasl.Session, []byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, l.timeout)
+	defer cancel()
+	return l.Mechanism.Authenticate(ctx, addr)
 }
 
 // Principal returns the principal that the command logs in as, or "" if the broker derives it from a

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"unicode/utf16"
 
@@ -72,8 +73,12 @@ func startLoginNode(t *testing.T) loginNode {
 		admin.ok("", "topic", "create", "of-"+user)
 	}
 
+	var hasFailed atomic.Bool // the first request of guest fails
 	provider := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()
+		if user == "guest" && !hasFailed.Swap(true) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
 		fmt.Fprintf(w, `{"access_token":%q}`, issuer.Token(user, nil))
 	}))
 	pair := ca.Issue("provider")

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/security"
 )
 
 // loginHook reports a consumer's rejected logins, which franz-go retries silently. It stops the consumer once a broker
@@ -20,6 +22,8 @@ type loginHook struct {
 	app  *App
 	stop context.CancelCauseFunc
 
+	warnOfProvider sync.Once
+
 	mu            sync.Mutex
 	rejectedSince map[int32]time.Time // by broker
 	rejection     error               // the latest one ever
@@ -28,6 +32,9 @@ type loginHook struct {
 func (h *loginHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if errors.Is(err, security.ErrTokenEndpoint) {
+		h.warnOfProvider.Do(func() { fmt.Fprintf(h.app.Err, "warning: cannot get a new token; retrying: %v\n", err) })
+	}
 	if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		delete(h.rejectedSince, broker.NodeID)
 		return

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/security"
 )
 
 func TestConsumeEndsOnceItsLoginHasExpired(t *testing.T) {
@@ -73,5 +75,16 @@ func TestRestartOrFetchOutweighsARejectedLogin(t *testing.T) {
 				t.Errorf("after a %s: %v", name, err)
 			}
 		})
+	}
+}
+
+func TestConsumeWarnsOnceOfAFailingProvider(t *testing.T) {
+	var stderr strings.Builder
+	h := &loginHook{app: &App{Err: &stderr}, stop: func(err error) { t.Errorf("stopped by %v", err) }}
+	for range 2 {
+		h.OnBrokerConnect(kgo.BrokerMetadata{}, 0, nil, security.ErrTokenEndpoint)
+	}
+	if strings.Count(stderr.String(), "warning: cannot get a new token") != 1 {
+		t.Errorf("got %q", &stderr)
 	}
 }
