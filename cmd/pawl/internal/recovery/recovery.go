@@ -55,7 +55,8 @@ type Partition struct {
 	// Done is the end of the records that were committed or seen in the output. Missing is the first record that was
 	// neither, and is less than Done if the program has passed over one.
 	Done, Missing int64
-	Reader        int // the index of the instance that holds it
+	Sent          int64 // the end of the records that were seen in transactions, which may yet be aborted
+	Reader        int   // the index of the instance that holds it
 }
 
 // Instance is the state of an instance.

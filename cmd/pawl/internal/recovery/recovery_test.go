@@ -224,6 +224,24 @@ func TestProgramMayRebalanceByHabit(t *testing.T) {
 	})
 }
 
+// Each process of this worker begins with the first partition, and has done its share before it reaches the last.
+func TestShortLivedProcessesMayNeglectAPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lifetime = 2 * time.Second
+		m, c := newModel(habits{partitions: 3, instances: 1, commitRecords: 1, outputEvery: 1, isOutputKnown: true})
+		c.Calibrate(t.Context())
+		m.blocked[2] = forever
+		c.Observe = func() Snapshot {
+			m.observe()
+			m.Instances[0].Started = m.Time.Truncate(lifetime)
+			return m.observe()
+		}
+		if unchecked, err := c.Await(t.Context()); unchecked != "" || err != nil {
+			t.Errorf("got %q, %v", unchecked, err)
+		}
+	})
+}
+
 func TestCrashLoopEndsWithinTheAllowance(t *testing.T) {
 	forSeeds(t, func(t *testing.T, rng *rand.Rand) {
 		h := drawHabits(rng)

@@ -14,7 +14,7 @@ type wait struct {
 	base          Snapshot
 	isCalibration bool                  // no fault has come yet
 	assignments   int                   // earlier values of base under which the program worked
-	firstOutput   map[int]int64         // by partition, its end when Missing first passed a record that arrived after base
+	firstOutput   map[int]int64         // by partition, its end when the output first passed a record that arrived after base
 	recent        []Snapshot            // those of the last echoTime and one more, oldest first
 	advanced      map[int]time.Duration // by partition, when Missing last grew
 	stall         time.Duration         // until there was some work for every partition
@@ -40,7 +40,7 @@ func (w *wait) poll() {
 		if p.Missing > previous.Partitions[index].Missing {
 			w.advanced[index] = w.now.Time
 		}
-		if w.firstOutput[index] == 0 && p.Missing > w.base.Partitions[index].End {
+		if w.firstOutput[index] == 0 && max(p.Missing, p.Sent) > w.base.Partitions[index].End {
 			w.firstOutput[index] = p.End
 		}
 	}
@@ -150,10 +150,12 @@ func (w *wait) workers(after time.Duration) (count int) {
 
 // stalledPartitions returns the indexes of the partitions without evidence of progress. Work counts from echo on.
 func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
-	// A slow reader may work on one partition for long. One that keeps up with a partition has time for its others.
+	// A slow reader may work on one partition for long. One that keeps up with a partition has time for its others,
+	// unless its processes are short-lived: each may begin with the same partitions, and exit before it reaches the rest.
 	keepsUp, advanced := map[int]bool{}, map[int]time.Duration{}
 	for index, p := range w.now.Partitions {
-		if p.Committed > w.recent[0].Partitions[index].End && !w.ByFetches {
+		hasLasted := w.now.Time-w.now.Instances[p.Reader].Started >= echoTime
+		if p.Committed > w.recent[0].Partitions[index].End && hasLasted && !w.ByFetches {
 			keepsUp[p.Reader] = true
 		}
 		advanced[p.Reader] = max(advanced[p.Reader], w.advanced[index])
@@ -161,7 +163,7 @@ func (w *wait) stalledPartitions(echo time.Duration) (stalled []int) {
 	isSettled := w.now.Time-w.now.lastAssignment() >= min(echo, settleTime) || !w.followsAssignments()
 	for index, p := range w.now.Partitions {
 		isCommitted := p.Committed > w.base.Partitions[index].End
-		isOutput := w.firstOutput[index] > 0 && p.Missing > w.firstOutput[index]
+		isOutput := w.firstOutput[index] > 0 && max(p.Missing, p.Sent) > w.firstOutput[index]
 		isIdle := w.pending([]int{index}) == 0 && (w.now.InputEnded || w.now.Time-w.base.Time >= inputTime)
 		advances := w.advanced[index] > w.base.Time+echo
 
