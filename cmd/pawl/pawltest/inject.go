@@ -35,8 +35,8 @@ func (c *Cluster) MissedFaults() map[string]string {
 	return maps.Clone(c.injector.Missed)
 }
 
-// Explain describes the first record of each kind in d, with the requests that carried or committed it, the faults
-// at that time and the likely cause. It lists lost records that the application has not committed as unprocessed.
+// Explain describes the earliest record of each kind in d, with the requests that carried or committed it, the faults
+// and rebalances at that time, and the cause if those show it. It lists lost records that the application has not committed as unprocessed.
 // The records must have the same keys and values in both topics. Each topic may be a list with commas, and
 // outputTopic is empty if the output goes elsewhere. The cluster must be in memory.
 func (c *Cluster) Explain(d Difference, inputTopic, outputTopic string) string {
@@ -54,6 +54,5 @@ func (c *Cluster) Explain(d Difference, inputTopic, outputTopic string) string {
 	}
 	isProcessed, err := c.injector.Processed()
 	c.must(err)
-	text, _ := c.injector.Explain(topics.Problems(d, isProcessed))
-	return text
+	return c.injector.Explain(topics.Problems(d, isProcessed)).Text
 }

@@ -154,7 +154,7 @@ func TestFailureSaysHowToRepeatIt(t *testing.T) {
 		cmd := exec.Command("sh", "-c", command, os.Args[0])
 		cmd.Env = append(os.Environ(), failVariable+"=1")
 		output, _ := cmd.CombinedOutput() // it fails
-		faults = regexp.MustCompile(`(?m)[a-z-]+ for [0-9.]+s$`).FindAllString(string(output), -1)
+		faults = regexp.MustCompile(`(?m)  [a-z-]+$`).FindAllString(string(output), -1)
 		_, advice, _ = strings.Cut(string(output), "run in this package: ")
 		if len(faults) < 2 || advice == "" {
 			t.Fatalf("no faults or no command in:\n%s", output)
@@ -175,7 +175,7 @@ func TestMistakesInMemoryFailTheTest(t *testing.T) {
 		return pawltest.Start(t, append(opts, pawltest.InMemory())...)
 	}
 	for want, mistake := range map[string]func(pawltest.TB){
-		`"kill", want one of crash, crash-after-commit, duplicate-delivery, failover, fencing, graceful-restart, held-produce, leader-loss, lost-ack, outage, partition`: func(t pawltest.TB) {
+		`"kill", want one of crash, crash-after-commit, dependency-outage, duplicate-delivery, failover, fencing, graceful-restart, held-produce, leader-loss, lost-ack, outage, partition`: func(t pawltest.TB) {
 			start(t).InjectFaults(time.Minute, "kill")
 		},
 		"crash needs an instance":          func(t pawltest.TB) { start(t).InjectFaults(time.Minute, "crash") },

@@ -103,21 +103,25 @@ func TestVerdicts(t *testing.T) {
 		},
 		"early commit": func(t *testing.T, dir string) {
 			output := wantExit(t, dir, short+`--faults crash-after-commit --junit j.xml --out t.html --setup "echo '<a b>'" -- pawl program early`, 1,
-				`violation: \d+ lost`, `key-\d+ {"id":\d+}`, `fault crash-after-commit`, `app1#\d Fetch input/`, `OffsetCommit input/.*the response was lost`)
+				`violation: \d+ lost`, `key-\d+ {"id":\d+}`, `fault crash-after-commit, until`, `app1#\d Fetch input/`, `OffsetCommit input/.*the response was lost`,
+				`app1#\d (has held|was assigned) input/`, `app1#\d was killed`)
 			wantFile(t, dir+"/j.xml", `tests="1" failures="1" errors="0"`, `<failure message="\d+ lost`)
-			wantFile(t, dir+"/t.html", `class="red".*OffsetCommit`, `&lt;a b&gt;`)
+			wantFile(t, dir+"/t.html", `class="red".*OffsetCommit`, `input/0 is assigned to`, `&lt;a b&gt;`)
 			advice := regexp.MustCompile(`schedule: (pawl chaos --seed=(\d+).*)`).FindStringSubmatch(output)
-			wantExit(t, dir, advice[1], 1, "seed "+advice[2]+": violation", `setup \| <a b>`, regexp.QuoteMeta(advice[1]))
+			wantExit(t, dir, advice[1], 1, "seed "+advice[2]+": violation", regexp.QuoteMeta(advice[1]))
 		},
 		"commit passes a produce": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--seeds 1-9 --faults held-produce -- pawl program async", 1, `violation: \d+ lost`, `held-produce: held`)
+			wantExit(t, dir, short+"--seeds 1-9 --faults held-produce -- pawl program async", 1, `violation: \d+ lost`, `fault held-produce, until \S+ held`, "committed (before|while) its Produce")
+		},
+		"outage ends at a commit without output": func(t *testing.T, dir string) {
+			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 1h -- pawl program async", 1, `violation: \d+ lost`, `whose commits had passed`)
 		},
 		"outage is repeated without its crash": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 5s -- pawl program async", 1, `whose commits had passed`, `every process for 5s\n`)
+			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 3s --output a,b -- pawl program async", 1, `whose commits had passed`, `every process for 3s\n`)
 		},
 		"rebalance repeats a batch": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults rebalance --expect exactly-once -- pawl program correct", 1,
-				`violation: \d+ duplicated`, `at input/\S+, output/\S+, output/`, `Produce output/\d@`)
+				`violation: \d+ duplicated`, `at input/\S+, output/\S+, output/`, `Produce output/\d@`, `app1#\d was removed from its group`, `app1#\d was assigned input/`)
 		},
 		"zombie repeats a batch": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults fencing --expect exactly-once -- pawl program correct", 1, `violation: \d+ duplicated`, `fault fencing`)
@@ -130,7 +134,8 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+`--faults lost-ack --output out --check 'test -e $CHAOS_DIR/stopped' -- sh -c '`+detach+` pawl program slow-stop; exit'`, 0)
 		},
 		"ignored rejection": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--faults rejected-produce -- pawl program careless", 1, `violation: \d+ lost`, `Produce output/.*INVALID_RECORD`, "result of every send")
+			wantExit(t, dir, short+"--faults rejected-produce --duration 1h -- pawl program careless", 1, `violation: \d+ lost`, `Produce output/.*INVALID_RECORD`,
+				"result of every send", `\ds  rejected-produce\n`, "the rest of the fault schedule")
 		},
 		"acks=1": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--nodes 3 --seeds 1-5 --faults leader-loss -- pawl program weak", 1,
@@ -222,7 +227,7 @@ func TestVerdicts(t *testing.T) {
 		},
 		"failed check": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults crash --output out --partitions 1 --check 'echo input/0@1; exit 3' -- pawl program correct", 1,
-				"--check failed with exit status 3", `1 record named by --check:\s+key-3 `, "Fetch input/0@")
+				"--check failed with exit status 3", `1 record named by --check, from input/0@1:\s+key-3 `, "Fetch input/0@")
 		},
 		"missing check": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--faults crash --output out --check ./absent -- pawl program correct", 2, "error: --check: exit status 127")
@@ -303,6 +308,12 @@ func TestBadCommandLines(t *testing.T) {
 		"--input a,,b -- sh":                                  "empty name",
 		"--fan-out -- sh":                                     "needs several topics",
 		"--check true --filter cat -- sh":                     "need --output",
+		"--break true -- sh":                                  "and each other",
+		"--break true --restore= -- sh":                       "each need a command",
+		"--break true --restore true --faults crash -- sh":    "needs dependency-outage among --faults",
+		"--faults dependency-outage -- sh":                    "needs --break and --restore",
+		"--input= --aborted-input -- sh":                      "excludes --aborted-input",
+		"--file plain --aborted-input -- sh":                  "at least 2 records",
 		"--recovery 1s -- sh":                                 "at least 10s, or 0",
 		"--outage 0 -- sh":                                    "at least 1s",
 		"--faults leader-loss --nodes 2 -- sh":                "at least 3",

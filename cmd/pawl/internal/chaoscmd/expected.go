@@ -31,6 +31,7 @@ func (r *run) readInput(ctx context.Context, f *findings) (err error) {
 	if f.input, _, err = r.read(r.inputs, r.timeout); err != nil {
 		return err
 	}
+	f.aborted = r.feeder.aborted
 	var lines bytes.Buffer
 	check := r.recordChecker() // --setup or the program may have added records
 	for _, record := range f.input {

@@ -1,170 +1,135 @@
 package chaoscmd
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"math"
-	"os"
-	"slices"
-	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
 
-const (
-	// feedInterval is the time between bursts of input. Bursts give the program batches for a fault to split.
-	feedInterval = 500 * time.Millisecond
-	maxLineBytes = 1_000_000
-	maxFileBytes = 256 << 20
-)
+// feedInterval is the time between bursts of input. Bursts give the program batches for a fault to split.
+const feedInterval = 500 * time.Millisecond
 
-// generate returns the record at a position of the generated input.
-func generate(position int) *kgo.Record {
-	id := strconv.Itoa(position + 1)
-	r := kgo.KeyStringRecord(fmt.Sprint("key-", generateKey(position)), `{"id":`+id+`}`)
-	r.Headers = []kgo.RecordHeader{{Key: "id", Value: []byte(id)}}
-	return r
+// feeder produces the input. It bypasses the relay.
+type feeder struct {
+	*run
+	client  *kgo.Client
+	failure atomic.Pointer[error]
+	aborted []*kgo.Record // only for the goroutine of the injector
+
+	mu    sync.Mutex
+	taken int // the position of the next record
 }
 
-// generateKey returns one of 100 keys. Order shows only between records of one key. So ten records, which are one burst
-// at the default rate, have a run of three with one key, two with each of the three frequent keys, and a single one.
-// The frequent keys are in different partitions at the default number of them.
-func generateKey(position int) int {
-	const frequentKeys, otherKeys = 3, 97
-	burst, place := position/10, position%10
-	switch {
-	case place < 3:
-		return frequentKeys + 2*burst%otherKeys
-	case place < 9:
-		return (place - 3) / 2
-	}
-	return frequentKeys + (2*burst+1)%otherKeys
-}
-
-// readRecords reads records from a file. It skips blank lines.
-func readRecords(path string, check func(r *kgo.Record, place string) error) (records []*kgo.Record, err error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	limited := &io.LimitedReader{R: file, N: maxFileBytes + 1}
-	lines := bufio.NewScanner(textfile.NewReader(limited))
-	lines.Buffer(nil, maxLineBytes)
-	number := 1
-	for ; lines.Scan() && limited.N > 0; number++ {
-		r := &kgo.Record{Value: bytes.Clone(lines.Bytes())}
-		if len(bytes.TrimSpace(r.Value)) == 0 {
-			continue
-		}
-		if recordjson.HasTag(r.Value) {
-			if r, err = recordjson.Parse(r.Value); err != nil {
-				return nil, fmt.Errorf("%s:%d: %w", path, number, err)
-			}
-			var origin recordjson.Record
-			json.Unmarshal(lines.Bytes(), &origin) // Parse has checked it
-			r.Topic = origin.Topic
-		}
-		if err := check(r, fmt.Sprint(path, ":", number)); err != nil {
-			return nil, err
-		}
-		records = append(records, r)
-	}
-	switch err := lines.Err(); {
-	case limited.N == 0:
-		return nil, fmt.Errorf("%s is larger than %d MiB", path, maxFileBytes>>20)
-	case errors.Is(err, bufio.ErrTooLong):
-		return nil, fmt.Errorf("%s:%d: the line is longer than %d bytes", path, number, maxLineBytes)
-	case err != nil:
-		return nil, fmt.Errorf("%s:%d: %w", path, number, err)
-	}
-	return records, nil
-}
-
-// feed produces the input until stop is closed or the file ends. It bypasses the relay.
-func (r *run) feed(ctx context.Context, stop <-chan struct{}) error {
+func (r *run) newProducer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	const backoff = 250 * time.Millisecond
-	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(r.cluster.Addrs()...),
+	return kgo.NewClient(append(opts, kgo.WithContext(ctx), kgo.SeedBrokers(r.cluster.Addrs()...),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), kgo.ProducerBatchMaxBytes(1<<20),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), // some clients have no codecs
 		kgo.UnknownTopicRetries(-1), kgo.AlwaysRetryEOF(), kgo.DisableClientMetrics(),
-		kgo.MetadataMinAge(backoff), kgo.RetryBackoffFn(func(int) time.Duration { return backoff }))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	var failure atomic.Pointer[error]
-	sent := 0
-	produceUpTo := func(end int) {
-		for ; sent < end; sent++ {
-			record, err := r.encodedRecord(sent)
-			if err != nil {
-				failure.CompareAndSwap(nil, new(fmt.Errorf("record %d: %w", sent+1, err)))
-				continue
-			}
-			client.Produce(ctx, record, func(record *kgo.Record, err error) {
-				if err != nil {
-					failure.CompareAndSwap(nil, &err)
-					return
-				}
-				r.work.noteInput(record)
-			})
-		}
-	}
+		kgo.MetadataMinAge(backoff), kgo.RetryBackoffFn(func(int) time.Duration { return backoff }))...)
+}
+
+// feed produces the input until stop is closed or the file ends.
+func (f *feeder) feed(ctx context.Context, stop <-chan struct{}) error {
 	var due float64
-	for start, stopped := time.Now(), false; !stopped && (r.records == nil || sent < len(r.records)); {
-		if r.records == nil {
-			due = (time.Since(start) + feedInterval).Seconds() * float64(r.rate)
+	for start, stopped := time.Now(), false; !stopped && (f.records == nil || f.count() < len(f.records)); {
+		if f.records == nil {
+			due = (time.Since(start) + feedInterval).Seconds() * float64(f.rate)
 		} else {
 			// The rest of the file is spread over the rest of the schedule, so some is left however long that stops.
-			left := max(r.duration-r.injector.Elapsed(), feedInterval)
-			if r.awaitingRecovery.Load() {
+			left := max(f.duration-f.injector.Elapsed(), feedInterval)
+			if f.awaitingRecovery.Load() {
 				left += time.Minute // these waits must leave input for the later faults
 			}
-			total := float64(len(r.records))
+			total := float64(len(f.records))
 			due = min(due+(total-due)*feedInterval.Seconds()/left.Seconds(), total)
 		}
-		if !r.work.isPaused.Load() {
-			produceUpTo(int(math.Ceil(due)))
-		}
+		f.produceUpTo(ctx, int(math.Ceil(due)))
 		select {
 		case <-stop:
 			stopped = true
 		case <-time.After(feedInterval):
 		}
 	}
-	produceUpTo(len(r.records))
-	r.inputEnded.Store(true)
-	if err := client.Flush(ctx); err != nil || failure.Load() == nil {
-		return err
-	}
-	return *failure.Load()
+	f.produceUpTo(ctx, len(f.records))
+	f.inputEnded.Store(true)
+	return f.flush(ctx)
 }
 
-// record returns the record at a position of the input. The topics take turns, unless the file names one of them.
-// With --ordered a key stays in one topic, since there is no order between topics.
-func (o *options) record(position int) *kgo.Record {
-	var r *kgo.Record
-	if o.records == nil {
-		r = generate(position)
-	} else {
-		r = new(*o.records[position]) // the producer changes it
+// produceUpTo does nothing while the input is paused.
+func (f *feeder) produceUpTo(ctx context.Context, end int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for ; f.taken < end && !f.work.isPaused.Load() && ctx.Err() == nil; f.taken++ {
+		record, err := f.encodedRecord(f.taken)
+		if err != nil {
+			f.failure.CompareAndSwap(nil, new(fmt.Errorf("record %d: %w", f.taken+1, err)))
+			continue
+		}
+		f.client.Produce(ctx, record, func(record *kgo.Record, err error) {
+			if err != nil {
+				f.failure.CompareAndSwap(nil, &err)
+				return
+			}
+			f.work.noteInput(record)
+		})
 	}
-	if o.ordered {
-		r.Topic = o.inputs[crc32.ChecksumIEEE(r.Key)%uint32(len(o.inputs))]
-	} else if !slices.Contains(o.inputs, r.Topic) {
-		r.Topic = o.inputs[position%len(o.inputs)]
+}
+
+func (f *feeder) count() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.taken
+}
+
+// flush waits until the records that were taken are written, and returns the first failure.
+func (f *feeder) flush(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, max(f.timeout, time.Minute))
+	defer cancel()
+	if err := f.client.Flush(ctx); err != nil || f.failure.Load() == nil {
+		return err
 	}
-	return r
+	return *f.failure.Load()
+}
+
+// abortSome writes the next records in a transaction, and aborts it. The cluster must be healthy, since a transaction
+// that stayed open would stall the program.
+func (f *feeder) abortSome(ctx context.Context) error {
+	const maxRecords, fileShare = 3, 20
+	if !f.abortsInput {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	count := maxRecords
+	if f.records != nil { // it never takes the last record
+		count = min(count, (len(f.records)-f.taken+fileShare-2)/fileShare)
+	}
+	ctx, cancel := context.WithTimeout(ctx, max(f.timeout, time.Minute))
+	defer cancel()
+	client, err := f.newProducer(ctx, kgo.TransactionalID("pawl-chaos-input"))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	err = client.BeginTransaction()
+	for ; count > 0 && err == nil; count-- {
+		var record *kgo.Record
+		if record, err = f.encodedRecord(f.taken); err == nil {
+			err = client.ProduceSync(ctx, record).FirstErr()
+			f.aborted, f.taken = append(f.aborted, record), f.taken+1
+		}
+	}
+	if err = errors.Join(err, client.EndTransaction(ctx, kgo.TryAbort)); err != nil {
+		return fmt.Errorf("--aborted-input: %w", err)
+	}
+	return nil
 }

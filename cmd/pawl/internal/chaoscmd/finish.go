@@ -22,10 +22,15 @@ import (
 type findings struct {
 	input, output []*kgo.Record
 	expected      []*kgo.Record // the input that must be output
+	aborted       []*kgo.Record // in the input topics, but not in input
 	comparison
-	checkFailure string // the exit status and the output of --check, if it failed
-	stall        string // why the program was stopped before it had caught up
-	stopped      bool   // it has not resumed after a fault
+	isChecked     bool   // --check has run
+	checkFailure  string // the exit status and the output of --check, if it failed
+	stall         string // why the program was stopped before it had caught up
+	stopped       bool   // it has not resumed after a fault
+	isEarly       bool   // the schedule had not ended
+	isInterrupted bool
+	unknown       int // the missing records that an early end has left undecided
 }
 
 func (f *findings) passed() bool { return len(f.problems) == 0 && f.checkFailure == "" && !f.stopped }
@@ -35,51 +40,67 @@ func (r *run) finish(ctx context.Context) (f findings, err error) {
 	if r.stop != nil {
 		f.stopped, f.stall = true, r.stop.explain()
 	}
-	if len(r.inputs) > 0 {
-		if err := r.readInput(ctx, &f); err != nil {
-			return f, err
-		}
-	}
-	if len(r.inputs) > 0 && r.stop == nil {
-		r.logf("waiting for %s to process %s", r.program[0], plural.Count(len(f.input), "record"))
-		if err := r.awaitProgram(ctx, &f); err != nil {
-			return f, err
-		}
-	}
-	r.stopProgram(ctx)
-	if len(r.inputs) == 0 && len(r.outputs) > 0 {
-		if err := r.readAcknowledged(&f); err != nil {
-			return f, err
-		}
-	}
-	open, err := r.compareOutput(ctx, &f, 0)
-	// An open transaction hides the records behind it, which matters unless only their presence was in question.
-	if open != nil && f.stall == "" && (r.expect == exactlyOnce || f.missing() > 0) {
-		open, err = r.compareOutput(ctx, &f, r.timeout)
-	}
-	if err != nil {
+	if err := r.catchUp(ctx, &f); err != nil {
 		return f, err
 	}
+	return f, r.stopAndCompare(ctx, &f)
+}
+
+// catchUp reads the input, which must no longer grow, and waits for a program that has not stopped.
+func (r *run) catchUp(ctx context.Context, f *findings) error {
+	if len(r.inputs) == 0 {
+		return nil
+	}
+	if err := r.readInput(ctx, f); err != nil || f.stopped {
+		return err
+	}
+	r.logf("waiting for %s to process %s", r.program[0], plural.Count(len(f.input), "record"))
+	return r.awaitProgram(ctx, f)
+}
+
+// stopAndCompare is the final comparison.
+func (r *run) stopAndCompare(ctx context.Context, f *findings) error {
+	r.stopProgram(ctx)
+	if err := ctx.Err(); err != nil { // the program had no time to finish
+		return err
+	}
+	if len(r.inputs) == 0 && len(r.outputs) > 0 {
+		if err := r.readAcknowledged(f); err != nil {
+			return err
+		}
+	}
+	open, err := r.compareOutput(ctx, f)
+	// An open transaction hides the records behind it, which matters if some are missing or may be duplicates.
+	matters := func() bool {
+		return open != nil && f.stall == "" && (f.missing() > 0 || r.expect == exactlyOnce && f.passed())
+	}
+	for deadline := time.Now().Add(r.timeout); matters() && time.Now().Before(deadline) && ctx.Err() == nil; {
+		time.Sleep(time.Second)
+		open, err = r.compareOutput(ctx, f)
+	}
+	if err := cmp.Or(err, ctx.Err()); err != nil {
+		return err
+	}
 	if open != nil && f.passed() && r.expect == exactlyOnce {
-		return f, fmt.Errorf("%w, and may hide duplicates; lower transaction.timeout.ms or raise --timeout", open)
+		return fmt.Errorf("%w, and may hide duplicates; lower transaction.timeout.ms or raise --timeout", open)
 	}
 	if f.passed() && f.ambiguous != nil {
-		return f, f.ambiguous
+		return f.ambiguous
 	}
 	if f.missing() > 0 {
 		isProcessed, err := r.injector.Processed()
 		if err != nil {
-			return f, err
+			return err
 		}
-		f.comparison = r.compare(f.expected, f.output, isProcessed)
+		f.comparison = r.compare(f, isProcessed)
 	}
 	if r.stop == nil {
-		return f, r.runCheck(ctx, &f)
+		return r.runCheck(ctx, f)
 	}
 	if !r.stop.HasBacklog { // the other instances had no time to catch up
 		f.problems = slices.DeleteFunc(f.problems, func(p compare.Problem) bool { return p.Kind == compare.Unprocessed })
 	}
-	return f, nil
+	return nil
 }
 
 // awaitProgram waits until the verdict can no longer change: the program has committed all its input, or its
@@ -90,8 +111,12 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 	for progressed := time.Now(); ctx.Err() == nil; time.Sleep(pause) {
 		start := time.Now()
 		r.injector.ExpireSessions()
-		pending := r.checkCommitted(f.input)
-		open, err := r.compareOutput(ctx, f, 0)
+		awaited := f.input
+		if f.isEarly { // one final problem is enough, so the commits of records that are in the output do not matter
+			awaited = r.missingInput(f)
+		}
+		pending := r.checkCommitted(awaited)
+		open, err := r.compareOutput(ctx, f)
 		if err != nil {
 			return err
 		}
@@ -112,6 +137,8 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		case idle > r.timeout:
 			f.stall = fmt.Sprintf("The program made no progress for %v (--timeout): %v.\n", r.timeout, pending)
 			return nil
+		case f.missing() == 0 && f.isEarly:
+			return nil
 		// With exactly-once, input that a group has yet to commit may still become duplicates. With a filter, it may
 		// still be output by mistake.
 		case f.missing() == 0 && (r.expect == atLeastOnce && r.filter == "" || errors.Is(pending, errNoCommits)):
@@ -124,6 +151,17 @@ func (r *run) awaitProgram(ctx context.Context, f *findings) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// missingInput returns the expected records that the last comparison did not find in every output that needs them.
+func (r *run) missingInput(f *findings) []*kgo.Record {
+	isMissing := map[compare.Record]bool{}
+	for _, p := range f.problems {
+		for _, id := range p.Records {
+			isMissing[id] = isMissing[id] || p.Kind == compare.Lost
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(f.expected), func(record *kgo.Record) bool { return f.counts != nil && !isMissing[r.identify(record)] })
 }
 
 var errNoCommits = errors.New("it has committed no offsets")
@@ -166,22 +204,22 @@ func (r *run) read(topics []string, patience time.Duration) (records []*kgo.Reco
 	return records, open, nil
 }
 
-// readOutput is read for the output topics, or else returns the rows of the sink. f has the input.
-func (r *run) readOutput(ctx context.Context, f *findings, patience time.Duration) (records []*kgo.Record, open, err error) {
+// readOutput is read for the output topics, or else returns the rows of the sink. inputCount bounds those.
+func (r *run) readOutput(ctx context.Context, inputCount int) (records []*kgo.Record, open, err error) {
 	if r.sink == "" {
-		return r.read(r.outputs, patience)
+		return r.read(r.outputs, 0)
 	}
-	records, err = r.readSink(ctx, len(f.input))
+	records, err = r.readSink(ctx, inputCount)
 	return records, nil, err
 }
 
 // compareOutput updates f from the output topics or the sink. It counts all missing records as lost.
-func (r *run) compareOutput(ctx context.Context, f *findings, patience time.Duration) (open, err error) {
+func (r *run) compareOutput(ctx context.Context, f *findings) (open, err error) {
 	if !r.comparesRecords() {
 		return nil, nil
 	}
-	if f.output, open, err = r.readOutput(ctx, f, patience); err == nil {
-		f.comparison = r.compare(f.expected, f.output, func(*kgo.Record) bool { return true })
+	if f.output, open, err = r.readOutput(ctx, len(f.input)); err == nil {
+		f.comparison = r.compare(f, func(*kgo.Record) bool { return true })
 	}
 	return open, err
 }
@@ -191,6 +229,7 @@ func (r *run) runCheck(ctx context.Context, f *findings) error {
 	if r.check == "" {
 		return nil
 	}
+	f.isChecked = true
 	var printed localcluster.LogTail
 	err := r.shell(ctx, r.check, func(line string) { fmt.Fprintf(&printed, "  %s\n", line) })
 	switch exit, exited := errors.AsType[*exec.ExitError](err); {

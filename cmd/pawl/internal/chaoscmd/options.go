@@ -43,19 +43,21 @@ type options struct {
 	inputs, outputs []string // topics
 	partitions      int
 	rate            int
+	abortsInput     bool
 	file            string
 	records         []*kgo.Record // of file
 	places          []string      // FILE:LINE for each of records
 	encoding        recordcodec.Flags
 	decoder         *decoder // of the current run, or nil before the first
 
-	expect, match        string
-	matcher              matcher
-	ordered, fanOut      bool
-	setup, check, filter string
-	sink                 string
-	settle, timeout      time.Duration
-	recovery             time.Duration
+	expect, match                string
+	matcher                      matcher
+	ordered, fanOut              bool
+	setup, check, filter         string
+	sink                         string
+	breakCommand, restoreCommand string
+	settle, timeout              time.Duration
+	recovery                     time.Duration
 
 	junit, html   string
 	json, verbose bool
@@ -65,8 +67,8 @@ func (o *options) register(f *pflag.FlagSet) {
 	o.flags = f
 	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default random)")
 	f.StringVar(&o.seeds, "seeds", "", "run the seeds `A-B` in turn, until one fails")
-	f.DurationVar(&o.duration, "duration", time.Minute, "length of the fault schedule, without the outage and the waits for the program")
-	f.DurationVar(&o.outage, "outage", 0, "length of the fault outage (default 45s, or a shorter --duration)")
+	f.DurationVar(&o.duration, "duration", time.Minute, "length of the fault schedule, without the outages and the waits for the program; unless it or --faults is given, each fault comes once")
+	f.DurationVar(&o.outage, "outage", 0, "length of the faults outage and dependency-outage (default 45s, or a shorter --duration)")
 	f.StringSliceVar(&o.faults, "faults", nil, "faults to inject (default all)")
 	f.IntVar(&o.brokers.Nodes, "nodes", 3, "number of brokers")
 	f.StringArrayVar(&o.brokers.Settings, "set", nil, "set a server.properties key on every broker, key=value; may be repeated")
@@ -74,10 +76,13 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.inputs, "input", []string{"input"}, "`topics` among which the input is divided; empty for a program that only produces")
 	f.StringSliceVar(&o.outputs, "output", nil, "`topics` to compare with the input (default \"output\", or none with --sink or --check)")
 	f.StringVar(&o.sink, "sink", "", "shell `command` that prints the ids that the program has stored, one per line; it runs several times")
+	f.StringVar(&o.breakCommand, "break", "", "shell `command` that makes a dependency of the program fail, for the fault dependency-outage")
+	f.StringVar(&o.restoreCommand, "restore", "", "shell `command` that undoes --break; it also runs after an interrupt")
 	f.BoolVar(&o.fanOut, "fan-out", false, "require each record in every output instead of in one (default: if over a quarter are in several)")
 	f.IntVar(&o.partitions, "partitions", 3, "partitions of each topic")
 	f.IntVar(&o.rate, "rate", 20, "generated records per second, with the value {\"id\":N} and the header id")
 	f.StringVar(&o.file, "file", "", "feed this file instead, spread over the duration: a value per line, or the output of pawl consume --json")
+	f.BoolVar(&o.abortsInput, "aborted-input", false, "write some of the input in aborted transactions; those records must not be output")
 	o.encoding.Add(f)
 	f.StringVar(&o.expect, "expect", atLeastOnce, "at-least-once or exactly-once")
 	f.StringVar(&o.match, "match", "", "match records by key, value, header:NAME or json:FIELD.FIELD (default key and value, or json:id with --sink)")
@@ -91,7 +96,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.junit, "junit", "", "write a JUnit report to this `file`")
 	f.StringVar(&o.html, "out", "", "write an HTML timeline to this `file`")
 	f.BoolVar(&o.json, "json", false, "print each run's result as a line of JSON")
-	f.BoolVar(&o.verbose, "verbose", false, "log the faults and the program's output")
+	f.BoolVar(&o.verbose, "verbose", false, "also log the program's output")
 }
 
 // complete checks the flags and derives the other fields.
@@ -105,7 +110,7 @@ func (o *options) complete() (err error) {
 	if !o.flags.Changed("recovery") {
 		o.recovery = max(defaultRecovery, o.timeout)
 	}
-	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances, true)
+	_, faultsErr := faults.Select(o.duration, o.faults, o.brokers.Nodes, o.instances, true, o.breakCommand != "")
 	_, programErr := exec.LookPath(o.program[0])
 	if err := cmp.Or(o.checkCombinations(), checkRange("instances", o.instances, 32), checkRange("partitions", o.partitions, 100),
 		checkRange("rate", o.rate, 10_000), o.brokers.Validate(), faultsErr, programErr, o.parseSeeds(), o.encoding.Validate(o.flags.Changed)); err != nil {
@@ -137,6 +142,9 @@ func (o *options) readFile() (err error) {
 	if err == nil && len(o.records) == 0 {
 		return fmt.Errorf("%s has no records", o.file)
 	}
+	if err == nil && len(o.records) == 1 && o.abortsInput {
+		return fmt.Errorf("--aborted-input needs at least 2 records in %s", o.file)
+	}
 	return err
 }
 
@@ -150,6 +158,12 @@ func (o *options) checkCombinations() error {
 		return fmt.Errorf("--expect %s: want %s or %s", o.expect, atLeastOnce, exactlyOnce)
 	case given("sink") && o.sink == "":
 		return errors.New("--sink needs a command")
+	case (given("break") || given("restore")) && (o.breakCommand == "" || o.restoreCommand == ""):
+		return errors.New("--break and --restore each need a command, and each other")
+	case o.breakCommand != "" && len(o.faults) > 0 && !slices.Contains(o.faults, faults.DependencyOutage):
+		return errors.New("--break needs " + faults.DependencyOutage + " among --faults")
+	case len(o.inputs) == 0 && o.abortsInput:
+		return errors.New("an empty --input excludes --aborted-input")
 	case o.sink != "" && len(o.outputs) > 0:
 		return errors.New("give --sink or --output, not both")
 	case o.sink != "" && o.ordered:

@@ -21,13 +21,18 @@ import (
 //	convert       decodes each value, and encodes it with the subject output-value
 //	careless      is convert, but ignores the result of a send
 //	store         appends the header id to $CHAOS_DIR/rows
+//	dirty-store   is store, but reads aborted records
 //	early-store   is store, but commits first
+//	careless-store is store, but only logs a failure
 //	store-only    is store, but commits nothing after a restart
 func payloadProgram(mode string) error {
-	ctx := context.Background()
+	ctx, isolation := context.Background(), kgo.ReadCommitted()
+	if mode == "dirty-store" {
+		isolation = kgo.ReadUncommitted()
+	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
 		kgo.MetadataMinAge(250*time.Millisecond), kgo.FetchMaxWait(500*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond),
-		kgo.ConsumeTopics(strings.Split(os.Getenv("CHAOS_INPUT"), ",")...), kgo.ConsumerGroup("g"), kgo.DisableAutoCommit())
+		kgo.ConsumeTopics(strings.Split(os.Getenv("CHAOS_INPUT"), ",")...), kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(isolation))
 	if err != nil {
 		return err
 	}
@@ -58,6 +63,9 @@ func payloadProgram(mode string) error {
 		input := client.PollFetches(ctx).Records()
 		if mode == "early-store" {
 			err = errors.Join(client.CommitRecords(ctx, input...), process(input))
+		} else if mode == "careless-store" {
+			fmt.Println("stored a batch:", process(input))
+			err = client.CommitRecords(ctx, input...)
 		} else if err = process(input); err == nil && commits {
 			err = client.CommitRecords(ctx, input...)
 		}

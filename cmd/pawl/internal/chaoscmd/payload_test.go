@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/registry/schema"
@@ -27,6 +29,7 @@ var payloadFiles = map[string]string{
 	"padded":   `{"id":" 1"}`,
 	"keyed":    `{"pawl_record":1,"key":"\"a\"","value":"{\"id\":1}","headers":[{"key":"__value_schema_id","value":"old"},{"key":"h","value":"1"}]}`,
 	"exported": `{"pawl_record":1,"value_base64":"AAAAAAEO","value_decoded":{"id":7}}`,
+	"two":      `{"pawl_record":1,"value":"v","headers":[{"key":"id","value":"1"}]}` + "\n" + `{"pawl_record":1,"value":"v","headers":[{"key":"id","value":"2"}]}`,
 	"binary":   `{"pawl_record":1,"key_base64":"AP////8B","value_base64":"AAAAAAAAAAc="}`,
 }
 
@@ -65,7 +68,7 @@ func TestPayloads(t *testing.T) {
 		"changed value": wantRun(crash+register("input-value=id.avsc", "output-value=nullable.avsc")+"--encode"+converts, 1,
 			`\d+ lost, \d+ unexpected`, `\S+ {"id":{"long":\d+},"note":"none"}`),
 		"lost record is traced": wantRun("--faults rejected-produce "+register("input-value=id.avsc", "output-value=id.proto")+
-			"--encode --match json:id -- pawl payload-program careless", 1, `records? lost:\n  \d+\n`, `Produce output/.*INVALID_RECORD`),
+			"--encode --match json:id -- pawl payload-program careless", 1, `records? lost, from input/.*:\n  \d+\n`, `Produce output/.*INVALID_RECORD`),
 		"message type and subject": wantRun(crash+register("s=id.proto")+
 			"--encode --value-subject s --value-message Order --file orders --match json:order_id"+copies, 0, "ok: 2 records in"),
 		"a schema for each input": wantRun(crash+register("a-value=id.avsc", "b-value=id.proto")+
@@ -73,7 +76,7 @@ func TestPayloads(t *testing.T) {
 		"keys, in two runs": wantRun(crash+register("input-key=string.avsc", "input-value=id.avsc")+`--seeds 1-2 --encode --encode-key --file keyed --ordered --output output `+
 			`--check 'grep -F "\"headers\":[{\"key\":\"h\",\"value\":\"1\"}],\"key_decoded\":\"a\"" $CHAOS_DIR/input.jsonl'`+copies, 0, "seed 2: ok"),
 		"filter and check": wantRun(crash+avro+`--encode --partitions 1 --output output --filter "grep -v 'value_decoded.:{.id.:2}'" --check 'echo input/0@0; false'`+copies, 1,
-			`unexpected:\n  \S+ {"id":2}`, `named by --check:\n  \S+ {"id":1}`),
+			`unexpected:\n  \S+ {"id":2}`, `named by --check.*:\n  \S+ {"id":1}`),
 		"input that is already encoded":      wantRun(crash+avro+"--file exported --match json:id"+copies, 0, "ok: 1 record in"),
 		"bytes that resemble a schema id":    wantRun(crash+"--file binary"+copies, 0, "ok: 1 record in"),
 		"own requests are not the program's": wantRun("--faults registry-outage "+avro+"--encode --match json:id"+copies, 2, "registry-outage had no effect"),
@@ -98,13 +101,32 @@ func TestSinks(t *testing.T) {
 		crash  = table + "--faults crash "
 		all    = `--sink 'cat $CHAOS_DIR/rows' `
 		stores = " -- pawl payload-program store"
+		breaks = `--break 'cd $CHAOS_DIR; mv rows away' `
 	)
 	concurrently(t, map[string]func(*testing.T, string){
-		"correct": wantRun(crash+`--expect exactly-once --sink 'echo notice >&2; echo; sort -u $CHAOS_DIR/rows | sed "s/^/ /"'`+stores, 0,
+		"correct": wantRun(crash+`--aborted-input --expect exactly-once --sink 'echo notice >&2; echo; sort -u $CHAOS_DIR/rows | sed "s/^/ /"'`+stores, 0,
 			`ok: \d+ records in, \d+ out`, `order, and effects other than the ids in the sink`),
 		"lost": wantRun(table+all+"--faults crash-after-commit -- pawl payload-program early-store", 1, `violation: \d+ lost`,
-			`fault crash-after-commit`, `app1#\d Fetch input/`, `OffsetCommit input/`, "committed, but it is not in the sink", "select the others with --filter"),
-		"allowed duplicates": wantRun(crash+`--sink 'sed p $CHAOS_DIR/rows'`+stores, 0, `Not checked:\n(.*\n)*  duplicates`),
+			`fault crash-after-commit`, `app1#\d Fetch input/`, `OffsetCommit input/`, "committed, but it is not in the sink. The process ended at its commit",
+			`failures of the sink or another dependency \(--break`),
+		// The program recovers only if a process of --restore outlives that command.
+		"failing dependency and allowed duplicates": wantRun(table+breaks+`--restore 'cd $CHAOS_DIR; (sleep 0.2; mv away rows) &' --faults dependency-outage --outage 2s `+
+			`--sink 'sed p $CHAOS_DIR/rows'`+stores, 0, "by itself: [1-9]", `Not checked:\n(.*\n)*  duplicates`),
+		"commit after a failed insert": func(t *testing.T, dir string) {
+			output := wantExit(t, dir, short+table+all+breaks+`--restore 'cd $CHAOS_DIR; mv away rows' --faults dependency-outage --outage 1h -- pawl payload-program careless-store`, 1,
+				`violation: \d+ lost`, `fault dependency-outage`, `app1#1 \| stored a batch: open .*no such file`, "The dependency was broken between the fetch and the commit")
+			kept := regexp.MustCompile(`kept in (\S+):`).FindStringSubmatch(output)[1]
+			wantFile(t, kept+"/program/rows", `\d\n`)
+			wantFile(t, kept+"/program.log", `\ds  app1#1 \| stored a batch: <nil>`)
+		},
+		"aborted input": wantRun(crash+all+"--aborted-input -- pawl payload-program dirty-store", 1, `violation: \d unexpected`, `Fetch .*input/`, "Set isolation.level=read_committed"),
+		"rows that appear only at shutdown": wantRun(`--setup 'cd $CHAOS_DIR; touch rows saved' --faults lost-ack --sink 'cat $CHAOS_DIR/saved' `+
+			`-- sh -c 'cd $CHAOS_DIR; trap "cp rows saved" TERM; pawl payload-program store'`, 0, "no violation is certain, so the faults go on", "1 fault"),
+		// The second --setup fails, which spares the test an hour of faults.
+		"rows that wait for the end of the file": wantRun(`--setup 'touch $CHAOS_DIR/rows; mkdir once' --faults crash --recovery 0 --duration 1h --file two `+
+			`--match header:id --sink 'cd $CHAOS_DIR; ! grep -q 2 rows || cat rows'`+stores, 2, "the run is repeated with all its faults", "error: --setup"),
+		"--break fails": wantRun(table+all+"--faults dependency-outage --break 'echo denied; exit 3' --restore 'echo also; exit 4'"+stores, 2,
+			"error: --break: the state of the dependency is unknown: exit status 3: denied", "--restore: .*unknown: exit status 4: also"),
 		"duplicates": wantRun(table+all+"--seeds 1-9 --faults duplicate-delivery --expect exactly-once"+stores, 1,
 			`violation: \d+ duplicated`, `Fetch input/`, "Make the write idempotent"),
 		"filter":     wantRun(crash+`--filter "grep -v '[7]}'" --sink 'sed /7$/d $CHAOS_DIR/rows'`+stores, 0, `\d+ selected`),
@@ -123,6 +145,14 @@ func TestSinks(t *testing.T) {
 		"endless":                wantRun(crash+"--sink yes"+stores, 2, "error: --sink: .*printed more than 100000 lines"),
 		"rows of an earlier run": wantRun(crash+"--sink 'seq 3'"+stores, 2, `error: --sink prints 3 ids before any input, such as "1"`),
 	})
+}
+
+func TestRestoreThatHangsLeavesTheDependencyUnknown(t *testing.T) {
+	r := &run{options: &options{breakCommand: "true", restoreCommand: "sleep 200", timeout: 10 * time.Millisecond}, root: t.TempDir()}
+	const want = "--restore: the state of the dependency is unknown: still running after --timeout 10ms"
+	if err := r.dependency(t.Context()).Restore(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
 }
 
 func TestBadPayloadAndSinkFlags(t *testing.T) {

@@ -1,7 +1,6 @@
 package chaoscmd
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
 )
 
@@ -26,11 +24,12 @@ type result struct {
 	Verdict     string            `json:"verdict"`
 	Summary     string            `json:"summary"`
 	Explanation string            `json:"explanation,omitempty"`
-	Records     map[string]int    `json:"records"` // input, output, lost, unprocessed, duplicated and unexpected
+	Records     map[string]int    `json:"records"` // input, output, lost, unprocessed, duplicated, unexpected and unknown
 	Faults      map[string]int    `json:"faults"`
 	Missed      map[string]string `json:"missed_faults,omitempty"` // the aimed faults that achieved nothing, and why
 	WallMillis  int64             `json:"wall_ms"`
 	Repro       string            `json:"repro"`
+	Dir         string            `json:"dir,omitempty"` // that a failed run has kept
 
 	StoppedAfter string   `json:"stopped_after,omitempty"` // the fault after which the program did not resume
 	StallMillis  *int64   `json:"longest_stall_ms"`        // null if it was not measured
@@ -52,8 +51,8 @@ type exit struct {
 // newResult describes a run that has ended, with err if it has no verdict. It returns an error unless the run passed.
 func (r *run) newResult(f findings, err error) (result, error) {
 	in := r.injector
-	res := result{Seed: in.Seed, Faults: map[string]int{}, WallMillis: in.Relay.Now().Milliseconds(), Repro: r.repeatCommand(in.Seed)}
-	res.Records = map[string]int{"input": len(f.input), "output": len(f.output)}
+	res := result{Seed: in.Seed, Faults: map[string]int{}, WallMillis: in.Relay.Now().Milliseconds(), Repro: r.repeatCommand(in.Seed), Dir: r.root}
+	res.Records = map[string]int{"input": len(f.input), "output": len(f.output), "unknown": f.unknown}
 	for _, kind := range []string{compare.Lost, compare.Unprocessed, compare.Duplicated, compare.Unexpected} {
 		res.Records[kind] = f.counts[kind]
 	}
@@ -62,20 +61,17 @@ func (r *run) newResult(f findings, err error) (result, error) {
 	}
 	if r.stop != nil {
 		res.StoppedAfter = r.stop.fault.Name
-	} else if err == nil {
+	} else if err == nil && f.passed() {
 		res.Missed = in.Missed
 	}
 	if stall := r.checker.LongestStall; stall != nil {
 		res.StallMillis = new(stall.Milliseconds())
 	}
-	res.Exits, res.NotChecked = r.exitsSoFar(), r.notChecked()
-	var faultLog string
+	res.Exits, res.NotChecked = r.exitsSoFar(), r.notChecked(f)
 	for _, fault := range in.Injected {
 		res.Faults[fault.Name]++
-		faultLog += fmt.Sprintf("%8.3fs  %s: %s\n", fault.Start.Seconds(), fault.Name, fault.Effect)
 	}
-	faultLog = "Faults:\n" + cmp.Or(faultLog, "  none\n")
-	var evidence []relay.Request
+	var trace []faults.Line
 	switch {
 	case err != nil:
 		res.Verdict, res.Summary, res.Explanation = verdictError, err.Error(), r.lastOutput()
@@ -90,16 +86,13 @@ func (r *run) newResult(f findings, err error) (result, error) {
 			res.Summary += ", crash loop at " + compare.Address(loops[0].suspects[0])
 			f.stall = r.explainCrashLoops(loops) // which also explains the unprocessed records
 			f.problems = slices.DeleteFunc(f.problems, func(p compare.Problem) bool { return p.Kind == compare.Unprocessed })
-			if len(f.problems) == 0 {
-				faultLog = ""
-			}
+			f.stopped = false // the loop explains it
 		}
-		res.Explanation, evidence = r.explain(f)
-		res.Explanation += faultLog + r.lastOutput()
+		res.Explanation, trace = r.explain(f)
 		err = fmt.Errorf("seed %d found a violation", in.Seed)
 	}
 	if r.html != "" {
-		res.sections = drawRun(res, in, evidence)
+		res.sections = r.draw(res, trace)
 	}
 	return res, err
 }
@@ -115,6 +108,9 @@ func (r *run) summary(f findings) string {
 	if f.checkFailure != "" {
 		parts = append(parts, "--check failed")
 	}
+	if f.isInterrupted {
+		parts = append(parts, fmt.Sprint("interrupted with ", f.unknown, " unknown"))
+	}
 	parts = append(parts, plural.Count(len(f.input), "record")+" in")
 	if r.filter != "" {
 		parts = append(parts, fmt.Sprint(len(f.expected), " selected"))
@@ -125,8 +121,14 @@ func (r *run) summary(f findings) string {
 	return strings.Join(append(parts, plural.Count(len(r.injector.Injected), "fault")), ", ")
 }
 
-func (r *run) explain(f findings) (text string, evidence []relay.Request) {
-	text, evidence = r.injector.Explain(append(f.problems, r.namedByCheck(f)...))
+// explain returns the text of a violation, and its first trace.
+func (r *run) explain(f findings) (text string, trace []faults.Line) {
+	e := r.injector.Explain(append(f.problems, r.namedByCheck(f)...))
+	text, trace = e.Text, e.Lines
+	if f.stopped {
+		stop := r.injector.ExplainFault(r.stop.fault)
+		text, trace = "Around that fault:\n"+stop.Text+text, stop.Lines
+	}
 	for _, p := range f.problems {
 		if allLost := p.Kind == compare.Lost && len(p.Records)+f.counts[compare.Unprocessed] >= len(f.expected); allLost && r.sink != "" {
 			text += fmt.Sprintf("No line of --sink matches the input. Each must be the %s of one record (--match), and nothing else.\n", r.match)
@@ -135,10 +137,19 @@ func (r *run) explain(f findings) (text string, evidence []relay.Request) {
 				strings.Join(p.Topics.OutputNames, ","))
 		}
 	}
-	if (strings.Contains(text, faults.NeverProduced) || strings.Contains(text, faults.NeverStored)) && r.filter == "" {
+	if e.MayBeFiltered && r.filter == "" {
 		text += "If the program drops records on purpose, select the others with --filter, or judge the results with --check.\n"
 	}
-	return f.stall + f.checkFailure + text + f.note, evidence
+	if len(trace) == 0 && f.checkFailure != "" { // any fault may have caused it
+		text += "Faults:\n"
+		for _, fault := range r.injector.Injected {
+			text += fmt.Sprintf("%8.3fs  %s: %s\n", fault.Start.Seconds(), fault.Name, fault.Effect)
+		}
+	}
+	if len(trace) == 0 || f.stall != "" && !f.stopped {
+		text += r.lastOutput()
+	}
+	return f.stall + f.checkFailure + text + f.note, trace
 }
 
 var recordAddress = regexp.MustCompile(`[\w.-]+/\d+@\d+`)
@@ -146,16 +157,15 @@ var recordAddress = regexp.MustCompile(`[\w.-]+/\d+@\d+`)
 // namedByCheck returns the input records that --check has printed as TOPIC/PARTITION@OFFSET.
 func (r *run) namedByCheck(f findings) []compare.Problem {
 	addresses := recordAddress.FindAllString(f.checkFailure, -1)
-	p := compare.Problem{Kind: "named by --check", Topics: compare.Topics{Identify: r.decoder.byKeyAndValue}}
+	p := compare.Problem{Kind: "named by --check", Topics: compare.Topics{Input: f.input, Identify: r.decoder.byKeyAndValue}}
 	for _, r := range f.input {
 		if slices.Contains(addresses, compare.Address(r)) {
-			p.Records, p.Input = append(p.Records, p.Topics.Identify(r)), append(p.Input, r)
+			p.Records = append(p.Records, p.Topics.Identify(r))
 		}
 	}
-	if len(p.Input) == 0 {
+	if len(p.Records) == 0 {
 		return nil
 	}
-	p.Input = p.Input[:1]
 	return []compare.Problem{p}
 }
 
@@ -174,6 +184,9 @@ func (res result) headline() string {
 
 func (res result) details() string {
 	text := res.Explanation + res.observations()
+	if res.Dir != "" {
+		text += fmt.Sprintf("The run's files are kept in %s: program/ is $CHAOS_DIR, and program.log has the output.\n", res.Dir)
+	}
 	if res.Verdict == verdictViolation {
 		text += "To repeat the fault schedule: " + res.Repro + "\n"
 	}

@@ -89,17 +89,18 @@ func (r *run) lacksOutput(ctx context.Context, partitions []recovery.Partition) 
 	if err := r.readInput(ctx, &f); err != nil && !errors.Is(err, errNoneSelected) {
 		return false, err
 	}
-	output, _, err := r.readOutput(ctx, &f, 0)
+	var err error
+	f.output, _, err = r.readOutput(ctx, len(f.input))
 	isOutside := func(record *kgo.Record) bool {
 		return !slices.ContainsFunc(partitions, func(p recovery.Partition) bool {
 			return p.Topic == record.Topic && p.Index == record.Partition && p.Committed <= record.Offset && record.Offset < p.End
 		})
 	}
-	return r.compare(f.expected, output, isOutside).counts[compare.Unprocessed] > 0, err
+	return r.compare(&f, isOutside).counts[compare.Unprocessed] > 0, err
 }
 
 // notChecked lists what the verdict of a run leaves open.
-func (r *run) notChecked() []string {
+func (r *run) notChecked(f findings) []string {
 	list := []string{}
 	addIf := func(condition bool, text string) {
 		if condition {
@@ -116,14 +117,19 @@ func (r *run) notChecked() []string {
 	addIf(!hasOutputs, "output topics (--output)")
 	addIf(r.comparesRecords() && r.expect != exactlyOnce, "duplicates (--expect exactly-once)")
 	addIf(hasOutputs && !r.ordered, "order (--ordered)")
-	lacksCheck := r.check == "" || r.stop != nil
+	lacksCheck := !f.isChecked
 	addIf(lacksCheck && r.sink == "", "effects outside the output topics (--check)")
 	addIf(lacksCheck && r.sink != "", "order, and effects other than the ids in the sink (--check)")
+	addIf(!hasOutputs && r.breakCommand == "", "failures of the sink or another dependency (--break and --restore)")
+	addIf(len(r.inputs) > 0 && !r.abortsInput, "aborted transactions in the input (--aborted-input)")
+	if f.isEarly || f.stopped {
+		return append(list, "the rest of the fault schedule")
+	}
 	omitted := slices.DeleteFunc(faults.Names(), func(name string) bool {
-		return slices.ContainsFunc(r.injector.Injected, func(f faults.Fault) bool { return f.Name == name })
+		return name == faults.DependencyOutage && r.breakCommand == "" || slices.ContainsFunc(r.injector.Injected, func(f faults.Fault) bool { return f.Name == name })
 	})
 	addIf(len(omitted) > 0, "faults that were not injected: "+strings.Join(omitted, ", "))
 	missed := slices.DeleteFunc(slices.Sorted(maps.Keys(r.injector.Missed)), func(name string) bool { return slices.Contains(omitted, name) })
-	addIf(len(missed) > 0 && r.stop == nil, "faults that achieved nothing: "+strings.Join(missed, ", "))
+	addIf(len(missed) > 0 && f.passed(), "faults that achieved nothing: "+strings.Join(missed, ", "))
 	return list
 }

@@ -20,27 +20,42 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 )
 
-// maxEarlyExits is how often, per instance, the program may exit before the faults begin.
-const maxEarlyExits = 3
+const (
+	// maxEarlyExits is how often, per instance, the program may exit before the faults begin.
+	maxEarlyExits = 3
+	// maxInterruptTime bounds the reading of the output after an interrupt.
+	maxInterruptTime = 20 * time.Second
+	// maxPrintedBytes bounds a line of the program's output in the relay's memory.
+	maxPrintedBytes = 500
+)
 
 // run is one run.
 type run struct {
 	*options
 	progressMu sync.Mutex
 	progress   io.Writer
+	root       string               // has dir and the logs, and is kept after a failure
 	dir        string               // CHAOS_DIR
 	direct     deployment.Endpoints // for the decoder and the user's commands; they bypass the relay
 	cluster    *deployment.Deployment
 	injector   *faults.Injector
 	running    []*faults.Instance
+	feeder     *feeder                        // nil until the program has started
 	encoders   map[string]recordcodec.Encoder // by input topic
 
 	work      *workTracker
 	checker   recovery.Checker
 	stop      *stop               // or nil
 	unchecked map[string][]string // by reason, the faults after which recovery could not be checked
+
+	nextInspection time.Time
+	decided        *findings // the violation that has ended the schedule, or nil
+	isCutShort     bool      // the schedule has ended at a violation that the rest of --file may yet repair
+	isRepetition   bool      // an earlier run was cut short and then passed, so this one does not end early
+	restoreErr     error     // of --restore
 
 	inputEnded, awaitingRecovery atomic.Bool
 	printed                      localcluster.LogTail // by the program and --setup
@@ -50,10 +65,17 @@ type run struct {
 }
 
 // runSeed returns an error unless the verdict is ok.
-func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (result, error) {
-	r := &run{options: o, progress: progress}
+func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer, isRepetition bool) (result, error) {
+	r := &run{options: o, progress: progress, isRepetition: isRepetition}
 	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage, Services: &faults.ServiceTraffic{},
-		HasInput: func() bool { return !r.inputEnded.Load() }}
+		HasInput: func() bool { return !r.inputEnded.Load() }, Dependency: r.dependency(ctx),
+		OneRound: !o.flags.Changed("duration") && len(o.faults) == 0}
+	r.injector.BeforeFault = func() error {
+		if err := r.endIfViolated(ctx); err != nil {
+			return err
+		}
+		return r.feeder.abortSome(ctx)
+	}
 	r.work = newWorkTracker(o, r.injector.Relay)
 	r.injector.Work = r.work
 	if o.recovery > 0 {
@@ -61,10 +83,28 @@ func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer) (
 	}
 	r.logf("seed %d", seed)
 	found, err := r.execute(ctx)
-	if ctx.Err() != nil {
-		found, err = findings{}, errors.New("interrupted")
+	isEvidence := len(r.running) > 0 && (err != nil || !found.passed()) && !errors.Is(err, errInterrupted)
+	if !isEvidence {
+		os.RemoveAll(r.root)
+		r.root = ""
+	} else if logErr := r.writeLog(); logErr != nil {
+		r.logf("%v", logErr)
 	}
+	if r.isCutShort && err == nil && found.passed() {
+		r.logf("the program was only waiting for later input, so the run is repeated with all its faults")
+		return runSeed(ctx, o, seed, progress, true)
+	}
+	found.isEarly = found.isEarly || r.isCutShort
 	return r.newResult(found, err)
+}
+
+// writeLog saves the program's output with its times.
+func (r *run) writeLog() error {
+	var text []byte
+	for _, e := range r.injector.Relay.Output() {
+		text = fmt.Appendf(text, "%8.3fs  %s %s\n", e.Time.Seconds(), e.Client.Name, e.Text)
+	}
+	return os.WriteFile(filepath.Join(r.root, "program.log"), text, 0o600)
 }
 
 func (r *run) logf(format string, args ...any) {
@@ -73,19 +113,32 @@ func (r *run) logf(format string, args ...any) {
 	fmt.Fprintf(r.progress, "%8.3fs  %s\n", r.injector.Relay.Now().Seconds(), fmt.Sprintf(format, args...))
 }
 
-// execute sets up the servers, tests the program, and removes everything.
+// execute sets up the servers, tests the program, and removes the servers.
 func (r *run) execute(ctx context.Context) (found findings, err error) {
-	root, err := os.MkdirTemp("", "pawl-chaos")
-	if err != nil {
+	if r.root, err = os.MkdirTemp("", "pawl-chaos"); err != nil {
 		return found, err
 	}
-	defer os.RemoveAll(root)
-	r.dir = filepath.Join(root, "program")
+	r.dir = filepath.Join(r.root, "program")
 	if err := os.Mkdir(r.dir, 0o700); err != nil {
 		return found, err
 	}
+	serverDir := filepath.Join(r.root, "servers")
+	defer os.RemoveAll(serverDir)
 
-	if r.cluster, err = deployment.Start(ctx, r.brokers, root); err != nil {
+	// The servers outlive an interrupt, so that the output can still be read.
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
+	interruptedAt := make(chan time.Duration, 1)
+	defer context.AfterFunc(ctx, func() {
+		interruptedAt <- r.injector.Relay.Now()
+		r.logf("interrupted; looking for violations that are final")
+		limit := maxInterruptTime
+		if r.restoreCommand != "" {
+			limit += r.timeout
+		}
+		time.AfterFunc(limit, stopServing)
+	})()
+	if r.cluster, err = deployment.Start(serving, r.brokers, serverDir); err != nil {
 		return found, err
 	}
 	r.injector.Cluster = r.cluster.Cluster
@@ -97,8 +150,7 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		r.injector.Relay.Close()
 		err = errors.Join(err, r.cluster.Close())
 	}()
-	serving, stopServing := context.WithCancel(ctx)
-	defer stopServing()
+	defer stopServing() // before the cluster closes
 	if r.direct, err = r.cluster.Serve(serving, r.cluster.Addrs(), func(localcluster.Service) bool { return false }); err != nil {
 		return found, err
 	}
@@ -106,6 +158,17 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		return found, err
 	}
 	defer func() { err = cmp.Or(r.decoder.err(), err) }()
+	if found, err = r.test(ctx); err == nil || ctx.Err() == nil {
+		return found, err
+	}
+	if r.restoreErr != nil {
+		return findings{}, fmt.Errorf("%w; %w", errInterrupted, r.restoreErr)
+	}
+	return r.judgeInterrupted(serving, <-interruptedAt)
+}
+
+// test runs the program through the faults, and judges it.
+func (r *run) test(ctx context.Context) (found findings, err error) {
 	if err := r.prepare(ctx); err != nil {
 		return found, err
 	}
@@ -116,6 +179,9 @@ func (r *run) execute(ctx context.Context) (found findings, err error) {
 		return found, err
 	}
 	injectErr := r.feedAndInject(ctx)
+	if r.decided != nil {
+		return *r.decided, nil
+	}
 	if injectErr != nil && !errors.Is(injectErr, faults.ErrNoEffect) {
 		return found, injectErr
 	}
@@ -195,7 +261,10 @@ func (r *run) runProcess(ctx context.Context, client *relay.Client, instance int
 	}
 	if err == nil {
 		env := append(r.environment(endpoints), fmt.Sprint("CHAOS_INSTANCE=", instance))
-		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, nil, r.printer(client.Name)), errCleanExit)
+		err = cmp.Or(runGuarded(client.Context(), ctx, r.program, env, nil, func(line string) {
+			client.Note(relay.Printed, "| "+terminal.Quote(strings.ReplaceAll(line[:min(len(line), maxPrintedBytes)], "\t", "  ")))
+			r.printer(client.Name)(line)
+		}), errCleanExit)
 	}
 	if ctx.Err() == nil && !client.IsClosed() {
 		fmt.Fprintf(&r.printed, "%s exited: %v\n", client.Name, err)
@@ -230,14 +299,23 @@ func (r *run) stopProgram(ctx context.Context) {
 }
 
 func (r *run) feedAndInject(ctx context.Context) error {
+	feedCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	client, err := r.newProducer(feedCtx)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	r.feeder = &feeder{run: r, client: client}
 	if len(r.inputs) == 0 {
 		return r.inject(ctx)
 	}
-	feedCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	if err := r.feeder.abortSome(ctx); err != nil { // a small file may end before the first fault
+		return err
+	}
 	stop, fed := make(chan struct{}), make(chan error)
-	go func() { fed <- r.feed(feedCtx, stop) }()
-	err := r.inject(ctx)
+	go func() { fed <- r.feeder.feed(feedCtx, stop) }()
+	err = r.inject(ctx)
 	close(stop)
 	defer time.AfterFunc(max(r.timeout, time.Minute), cancel).Stop()
 	if feedErr := <-fed; feedErr != nil && (err == nil || errors.Is(err, faults.ErrNoEffect)) {
@@ -248,7 +326,7 @@ func (r *run) feedAndInject(ctx context.Context) error {
 
 func (r *run) inject(ctx context.Context) error {
 	err := r.injector.Inject(ctx, r.duration, r.faults)
-	if r.stop != nil {
+	if r.stop != nil || r.isCutShort {
 		return nil // finish reports it
 	}
 	if err == nil && len(r.injector.Injected) == 0 {
@@ -264,10 +342,14 @@ func (r *run) shell(ctx context.Context, command string, output func(line string
 
 // shellTo is shell with the argument stdout of runGuarded.
 func (r *run) shellTo(ctx context.Context, command string, stdout io.Writer, output func(line string)) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, fmt.Errorf("still running after --timeout %v", r.timeout))
+	ctx, cancel := r.commandContext(ctx)
 	defer cancel()
 	err := runGuarded(ctx, ctx, []string{"sh", "-c", command}, r.environment(r.direct), stdout, output)
 	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (r *run) commandContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, r.timeout, fmt.Errorf("still running after --timeout %v", r.timeout))
 }
 
 func (r *run) environment(e deployment.Endpoints) []string {

@@ -23,9 +23,10 @@ type comparison struct {
 func (c comparison) missing() int { return c.counts[compare.Lost] + c.counts[compare.Unprocessed] }
 
 // compare compares the records of all output topics, or the rows of the sink, with the expected ones.
-func (o *options) compare(expected, output []*kgo.Record, isProcessed func(*kgo.Record) bool) comparison {
+func (o *options) compare(f *findings, isProcessed func(*kgo.Record) bool) comparison {
+	expected, output := f.expected, f.output
 	c := comparison{counts: map[string]int{}}
-	parts := []compare.Topics{{Input: expected, Output: output, OutputNames: o.outputs, Identify: o.identify}}
+	parts := []compare.Topics{{Input: expected, Aborted: f.aborted, Output: output, OutputNames: o.outputs, Identify: o.identify}}
 	if o.sink != "" {
 		parts[0].IsSink, parts[0].Identify = true, o.identifyWithRows
 	}
@@ -34,7 +35,7 @@ func (o *options) compare(expected, output []*kgo.Record, isProcessed func(*kgo.
 	if o.fanOut || !o.flags.Changed("fan-out") && 4*shared > len(expected) {
 		parts = nil
 		for i, name := range o.outputs {
-			parts = append(parts, compare.Topics{Input: expected, Identify: o.identify, OutputNames: []string{name},
+			parts = append(parts, compare.Topics{Input: expected, Aborted: f.aborted, Identify: o.identify, OutputNames: []string{name},
 				Output:       slices.DeleteFunc(slices.Clone(output), func(r *kgo.Record) bool { return r.Topic != name }),
 				OtherOutputs: slices.Delete(slices.Clone(o.outputs), i, i+1)})
 		}

@@ -76,7 +76,7 @@ func TestVerdictOfGeneratedPrograms(t *testing.T) {
 				write("b", r)
 			}
 		}
-		if problems := o.compare(input, output, func(*kgo.Record) bool { return true }).problems; (len(problems) > 0) != violates {
+		if problems := o.compare(&findings{expected: input, output: output}, func(*kgo.Record) bool { return true }).problems; (len(problems) > 0) != violates {
 			t.Fatalf("a program with the bug %q wrote %v and has the problems %v", bug, written, problems)
 		}
 	})
@@ -114,7 +114,7 @@ func TestVerdictOfSeveralOutputs(t *testing.T) {
 		for _, position := range []byte(test.b) {
 			output = append(output, record("b", position))
 		}
-		c := o.compare(input, output, func(*kgo.Record) bool { return true })
+		c := o.compare(&findings{expected: input, output: output}, func(*kgo.Record) bool { return true })
 		if len(c.problems) > 0 != test.violates || c.ambiguous != nil != test.ambiguous {
 			t.Errorf("%s: problems %v, error %v", name, c.problems, c.ambiguous)
 		}

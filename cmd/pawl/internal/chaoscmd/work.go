@@ -32,6 +32,9 @@ type workTracker struct {
 	positions     map[compare.Record]inputPosition // of all input records
 	unwritten     map[relay.Partition][]inputID    // the input from the first record that was neither written nor committed
 	outputEnd     map[relay.Partition]int64        // the end of the input that was written
+	sentEnd       map[relay.Partition]int64        // the end of the input that was written in transactions
+	watched       map[relay.Partition]int64        // the first offset since WatchCommits
+	skipped       []compare.Record                 // committed, and not known to be written
 
 	updated  time.Duration                    // the end of the last request that update has taken
 	writers  map[compare.Record]*relay.Client // the last process that wrote each record
@@ -51,7 +54,8 @@ type inputID struct {
 func newWorkTracker(o *options, r *relay.Relay) *workTracker {
 	return &workTracker{options: o, relay: r, matchesOutput: len(o.inputs) > 0 && len(o.outputs) > 0 && o.filter == "",
 		end: map[relay.Partition]int64{}, positions: map[compare.Record]inputPosition{}, unwritten: map[relay.Partition][]inputID{},
-		outputEnd: map[relay.Partition]int64{}, writers: map[compare.Record]*relay.Client{}, produced: map[*relay.Client]time.Duration{}}
+		outputEnd: map[relay.Partition]int64{}, sentEnd: map[relay.Partition]int64{}, watched: map[relay.Partition]int64{},
+		writers: map[compare.Record]*relay.Client{}, produced: map[*relay.Client]time.Duration{}}
 }
 
 // noteInput adds an acknowledged input record. Those of a partition come in order.
@@ -78,8 +82,11 @@ func (t *workTracker) update() {
 }
 
 func (t *workTracker) addInput(record *kgo.Record) {
-	p := relay.Partition{Topic: record.Topic, Index: record.Partition}
+	p := partitionOf(record)
 	t.end[p] = record.Offset + 1
+	if _, ok := t.watched[p]; !ok {
+		t.watched[p] = record.Offset
+	}
 	if !t.matchesOutput {
 		return
 	}
@@ -95,6 +102,14 @@ func (t *workTracker) addInput(record *kgo.Record) {
 func (t *workTracker) addOutput(request *relay.Request) {
 	ids, allAreOutput := t.outputOf(request)
 	isNew := !allAreOutput
+	if request.Producer.Transactional {
+		for _, id := range ids {
+			if at, isInput := t.positions[id]; isInput {
+				t.sentEnd[at.Partition] = max(t.sentEnd[at.Partition], at.offset+1)
+			}
+		}
+		ids, isNew = nil, true
+	}
 	for _, id := range ids {
 		_, isInput := t.positions[id]
 		isNew = isNew || !isInput || t.writers[id] != request.Client
@@ -114,7 +129,7 @@ func (t *workTracker) noteWritten(id compare.Record) {
 
 // outputOf identifies the output records of a request, and reports whether it is known to have no others.
 func (t *workTracker) outputOf(request *relay.Request) (ids []compare.Record, isAll bool) {
-	if !t.matchesOutput || request.Producer.Transactional {
+	if !t.matchesOutput {
 		return nil, false
 	}
 	records := request.Records(localcluster.Decompressor())
@@ -136,13 +151,25 @@ func (t *workTracker) inputPartitions() (partitions []relay.Partition) {
 	return partitions
 }
 
+// position leaves out the aborted records at the end of a partition, which the program need not commit.
+func (t *workTracker) position(p relay.Partition) relay.Position {
+	at := t.relay.Position(p)
+	if t.abortsInput {
+		at.Fetched = min(at.Fetched, t.end[p])
+	}
+	return at
+}
+
 // state returns the state of an input partition without its Reader, and the process that holds it or nil.
 func (t *workTracker) state(p relay.Partition) (recovery.Partition, *relay.Client) {
-	at := t.relay.Position(p)
+	at := t.position(p)
 	done := max(at.Committed, t.outputEnd[p])
-	state := recovery.Partition{Partition: p, End: max(t.end[p], at.Fetched), Fetched: at.Fetched, Committed: at.Committed, Done: done, Missing: done}
+	state := recovery.Partition{Partition: p, End: max(t.end[p], at.Fetched), Fetched: at.Fetched, Committed: at.Committed, Done: done, Missing: done, Sent: t.sentEnd[p]}
 	unwritten := t.unwritten[p]
 	for len(unwritten) > 0 && (unwritten[0].offset < at.Committed || t.writers[unwritten[0].id] != nil) {
+		if t.writers[unwritten[0].id] == nil && len(t.sentEnd) == 0 {
+			t.skipped = append(t.skipped, unwritten[0].id)
+		}
 		unwritten = unwritten[1:]
 	}
 	t.unwritten[p] = unwritten
@@ -156,19 +183,42 @@ func (t *workTracker) state(p relay.Partition) (recovery.Partition, *relay.Clien
 func (t *workTracker) IsRepeat(request *relay.Request) bool {
 	t.update()
 	ids, isAll := t.outputOf(request)
-	return isAll && len(t.outputs) == 1 && !slices.ContainsFunc(ids, func(id compare.Record) bool { return t.writers[id] == nil })
+	return isAll && !request.Producer.Transactional && len(t.outputs) == 1 && !slices.ContainsFunc(ids, func(id compare.Record) bool { return t.writers[id] == nil })
 }
 
 // HasUncommitted implements faults.Work. If the output does not show how far the program is, its fetches do.
 func (t *workTracker) HasUncommitted() bool {
 	t.update()
 	return slices.ContainsFunc(t.inputPartitions(), func(p relay.Partition) bool {
-		at := t.relay.Position(p)
+		at := t.position(p)
 		if t.matchesOutput && t.outputEnd[p] > 0 {
 			return t.outputEnd[p] > at.Committed
 		}
 		return at.Fetched > at.Committed
 	})
+}
+
+// HasSkipped implements faults.Work.
+func (t *workTracker) HasSkipped() (skipped, known bool) {
+	t.update()
+	for _, p := range t.inputPartitions() {
+		t.state(p) // it extends skipped
+	}
+	t.skipped = slices.DeleteFunc(t.skipped, func(id compare.Record) bool { return t.writers[id] != nil })
+	return len(t.skipped) > 0, t.matchesOutput && len(t.outputs) == 1 && len(t.outputEnd) > 0 && len(t.sentEnd) == 0
+}
+
+// WatchCommits implements faults.Work.
+func (t *workTracker) WatchCommits() func() bool {
+	t.update()
+	clear(t.watched)
+	return func() bool {
+		t.update()
+		return slices.ContainsFunc(t.inputPartitions(), func(p relay.Partition) bool {
+			first, hasInput := t.watched[p]
+			return hasInput && t.position(p).Committed > first
+		})
+	}
 }
 
 // PauseInput implements faults.Work.

@@ -1,8 +1,11 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -10,9 +13,10 @@ import (
 // Topics is the records of an application's input and output topics.
 type Topics struct {
 	Input, Output []*kgo.Record
-	OutputNames   []string // the topics of Output
-	OtherOutputs  []string // the topics with copies of their own, which are compared separately
-	IsSink        bool     // Output is the rows of a store outside Kafka
+	Aborted       []*kgo.Record // the records of aborted transactions in the input topics
+	OutputNames   []string      // the topics of Output
+	OtherOutputs  []string      // the topics with copies of their own, which are compared separately
+	IsSink        bool          // Output is the rows of a store outside Kafka
 	// Identify returns the parts of a record that the application preserves.
 	Identify func(*kgo.Record) Record
 }
@@ -77,7 +81,7 @@ func (p Problem) Label() string {
 func (t Topics) Problems(d Difference, isProcessed func(*kgo.Record) bool) (problems []Problem) {
 	add := func(kind string, records []Record) {
 		if len(records) > 0 {
-			problems = append(problems, Problem{kind, records, t.find(t.Input, records[0]), t.find(t.Output, records[0]), t})
+			problems = append(problems, t.problem(kind, records))
 		}
 	}
 	pending := map[Record]bool{}
@@ -92,6 +96,46 @@ func (t Topics) Problems(d Difference, isProcessed func(*kgo.Record) bool) (prob
 	add(Reordered, d.Reordered)
 	add(Unexpected, d.Unexpected)
 	return problems
+}
+
+func (t Topics) problem(kind string, records []Record) Problem {
+	return Problem{kind, records, t.find(slices.Concat(t.Input, t.Aborted), records[0]), t.find(t.Output, records[0]), t}
+}
+
+// SortedBy returns p with its records in the order of their times in the input, and those records of the input. The
+// records that are not in the input come last.
+func (p Problem) SortedBy(timeOf func(*kgo.Record) time.Duration) (sorted Problem, input []*kgo.Record) {
+	origins, times := map[Record]*kgo.Record{}, map[Record]time.Duration{}
+	for _, id := range p.Records {
+		times[id] = math.MaxInt64
+	}
+	for _, r := range slices.Concat(p.Topics.Input, p.Topics.Aborted) {
+		if id := p.Topics.Identify(r); times[id] == math.MaxInt64 {
+			origins[id], times[id] = r, timeOf(r)
+		}
+	}
+	records := slices.SortedStableFunc(slices.Values(p.Records), func(a, b Record) int { return cmp.Compare(times[a], times[b]) })
+	for _, id := range records {
+		if origin := origins[id]; origin != nil {
+			input, origins[id] = append(input, origin), nil
+		}
+	}
+	return p.Topics.problem(p.Kind, records), input
+}
+
+// Overtaker returns the output of a later record that precedes the first of a problem of order, or nil.
+func (p Problem) Overtaker() *kgo.Record {
+	if p.Kind != Reordered || len(p.Input) == 0 {
+		return nil
+	}
+	isLater := map[Record]bool{}
+	for _, id := range p.Topics.identifyAll(p.Topics.Input[slices.Index(p.Topics.Input, p.Input[0])+1:]) {
+		isLater[id] = id.Key == p.Records[0].Key
+	}
+	if i := slices.IndexFunc(p.Topics.Output, func(r *kgo.Record) bool { return isLater[p.Topics.Identify(r)] }); i >= 0 {
+		return p.Topics.Output[i]
+	}
+	return nil
 }
 
 func (t Topics) find(records []*kgo.Record, id Record) []*kgo.Record {

@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -139,17 +138,34 @@ func causeOutage(j *injection) (string, error) {
 		return r.State == relay.Received && affects(r) && j.instanceOf(r.Client) != nil
 	}
 	j.Relay.SetRule(func(r *relay.Request) relay.Action { return holdIf(isAffected(r)) })
-	length := cmp.Or(j.Outage, min(defaultOutage, j.duration))
-	j.delay(length, never)
+	start, length := j.Relay.Now(), j.outageLength()
+	j.Logf("  holding %s for up to %v", what, length)
+	// mustCrash reports whether a process may have committed records that are only in its buffer. If the output does
+	// not show that, an early commit is taken to be for records that were written before the outage.
+	mustCrash := func(i *Instance) (must, isCertain bool) {
+		skipped, known, since := true, false, p.request.Time+time.Second
+		if j.Work != nil {
+			skipped, known = j.Work.HasSkipped()
+		}
+		if known {
+			since = p.request.Time
+		}
+		return !j.outageCrashed && (skipped || !known) && j.hasCommittedSince(i.current.client.Load(), since), known
+	}
+	j.delay(length, func() bool {
+		return j.Work != nil && j.Relay.Now() > start+time.Second && slices.ContainsFunc(j.runningInstances(), func(i *Instance) bool {
+			must, isCertain := mustCrash(i)
+			return must && isCertain
+		})
+	})
 
-	effect := fmt.Sprintf("held %s of every process for %v", what, length)
+	effect := fmt.Sprintf("held %s of every process for %v", what, min(length, (j.Relay.Now()-start).Round(time.Millisecond)))
 	var crashed []string
 	for _, i := range j.runningInstances() {
-		// A commit early in the outage may be for records that were written before it.
-		if client := i.current.client.Load(); !j.outageCrashed && j.hasCommittedSince(client, p.request.Time+time.Second) {
+		if must, _ := mustCrash(i); must {
+			crashed = append(crashed, i.current.client.Load().Name)
 			i.Crash()
 			defer i.start()
-			crashed = append(crashed, client.Name)
 		}
 	}
 	j.outageCrashed = len(crashed) > 0

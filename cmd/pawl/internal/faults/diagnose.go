@@ -1,7 +1,9 @@
 package faults
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -9,12 +11,6 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
-
-// NeverProduced is in the explanation of a record that the application may have dropped on purpose.
-const NeverProduced = "No Produce carried it."
-
-// NeverStored takes the place of NeverProduced if the output is a sink.
-const NeverStored = "Its offset was committed, but it is not in the sink."
 
 // Processed returns a function that reports whether the application is past a record of the input: all groups of
 // its topic have committed it or, if no process has joined a group, it was fetched.
@@ -42,64 +38,115 @@ func (in *Injector) Processed() (func(*kgo.Record) bool, error) {
 	}, nil
 }
 
-// diagnose names the setting or the mistake that the trace of a problem points to, or returns "".
-func (in *Injector) diagnose(p compare.Problem, trace []relay.Request) string {
-	find := func(match func(*relay.Request) bool) *relay.Request {
-		for i := range trace {
-			if match(&trace[i]) {
-				return &trace[i]
-			}
+// find returns the first request of the trace that matches, or nil.
+func (t *trace) find(match func(*relay.Request) bool) *relay.Request {
+	for i := range t.requests {
+		if match(&t.requests[i]) {
+			return &t.requests[i]
 		}
-		return nil
 	}
-	commit, fetch := find(hasCommitted), find(func(r *relay.Request) bool { return r.Kind == relay.Fetch })
-	if p.Kind == compare.Lost && commit != nil { // the other processes left the record to be processed again
-		trace = slices.DeleteFunc(slices.Clone(trace), func(r relay.Request) bool { return r.Client != commit.Client })
-	}
-	produce := find(isProduce)
-	switch {
-	case p.Kind == compare.Unprocessed:
-		return "It is not lost: the application has stopped short of it. Look for a consumer that has stalled, or that does not commit."
-	case p.Kind == compare.Unexpected:
-		return ""
-	case p.Kind == compare.Duplicated && p.Topics.IsSink && produce == nil:
-		return "A record can be delivered again. Make the write idempotent, for example with a unique key, or store the offsets in the same database transaction."
-	case p.Kind == compare.Reordered && produce != nil && !produce.Producer.Idempotent:
-		return "The producer is not idempotent, so a retry can overtake. Set enable.idempotence=true."
-	case p.Kind == compare.Duplicated && produce != nil && !produce.Producer.Idempotent && produce.State != relay.Completed:
-		return "The producer is not idempotent, so it repeats a write whose response is lost. Set enable.idempotence=true."
-	case p.Kind == compare.Duplicated && produce != nil && !produce.Producer.Transactional:
-		return "The record was written outside a transaction. Set transactional.id, and commit the offsets in the transaction."
-	case p.Kind == compare.Duplicated || p.Kind == compare.Reordered || len(p.Output) > 0:
-		return ""
-	case find((*relay.Request).IsWeaklyAcknowledged) != nil:
-		return "The producer does not wait for replication. Set acks=all."
-	case find(func(r *relay.Request) bool {
-		return isProduce(r) && r.ErrorCode != 0 && !kerr.TypedErrorForCode(r.ErrorCode).Retriable
-	}) != nil:
-		return "The application went on although the Produce was rejected. Check the result of every send."
-	case len(p.Input) > 0 && p.Input[0].Topic != "" && fetch == nil:
-		return "No recorded fetch returned it. A group without offsets skips records unless auto.offset.reset is earliest."
-	case commit == nil || p.Kind != compare.Lost || find(func(r *relay.Request) bool { return isProduce(r) && r.Succeeded() }) != nil:
-		return ""
-	}
-	cause := "Its offset was committed without an acknowledged output. Commit only after a flush that leaves nothing unsent, and check that enable.auto.commit is false."
-	if in.isDuring("graceful-restart", commit) {
-		cause = "Its offset was committed during a shutdown. Finish the batch and flush first, and set enable.auto.commit=false, or closing the consumer commits."
-	}
-	if produce == nil && fetch != nil && (in.isDuring("registry-outage", fetch) || in.isDuring("proxy-outage", commit)) {
-		return "The application skipped it while HTTP requests were failing. After status 503, retry or exit without committing."
-	}
-	if produce == nil && p.Topics.IsSink {
-		return NeverStored + " Commit offsets only after the write has succeeded, also at shutdown, and check that enable.auto.commit is false."
-	}
-	if produce == nil {
-		return NeverProduced + " The application or its client dropped it, or ended before sending it.\n" + cause
-	}
-	return cause
+	return nil
 }
 
-// isDuring reports whether a request was sent during a fault of some kind.
-func (in *Injector) isDuring(name string, r *relay.Request) bool {
-	return slices.ContainsFunc(in.Injected, func(f Fault) bool { return f.Name == name && f.Start <= r.Time && r.Time <= f.End })
+// diagnose names the setting or the mistake for which a trace has evidence, or returns "". isUnexplained is set for
+// a record that the application has passed over while nothing happened to it.
+func (in *Injector) diagnose(t *trace, events []relay.Event) (cause string, isUnexplained bool) {
+	produce := t.find(isProduce)
+	failed := t.find(func(r *relay.Request) bool { return isProduce(r) && (r.State != relay.Completed || r.ErrorCode != 0) })
+	switch t.Kind {
+	case compare.Unprocessed:
+		return "It is not lost: the application has stopped short of it.", false
+	case compare.Unexpected:
+		if len(t.Input) > 0 && t.fetch != nil && t.fetch.ReadsUncommitted {
+			return "Its transaction was aborted, and the consumer fetched it with read_uncommitted. Set isolation.level=read_committed.", false
+		} else if len(t.Input) > 0 {
+			return "Its transaction was aborted.", false
+		}
+	case compare.Reordered:
+		if failed != nil && !failed.Producer.Idempotent {
+			return "Its Produce failed, and the producer is not idempotent, so a later one could overtake the retry. Set enable.idempotence=true.", false
+		} else if produce != nil && failed == nil {
+			return "No Produce of it failed, so no retry changed the order.", false
+		}
+	case compare.Duplicated:
+		return t.diagnoseDuplicate(produce, failed), false
+	case compare.Lost:
+		if len(t.Output) == 0 {
+			return in.diagnoseLoss(t, events)
+		}
+	}
+	return "", false
+}
+
+func (t *trace) diagnoseDuplicate(produce, failed *relay.Request) string {
+	isRedelivered := t.find(func(r *relay.Request) bool { return r.Kind == relay.Fetch && r.Time != t.requests[0].Time }) != nil
+	switch {
+	case produce == nil && t.Topics.IsSink && isRedelivered:
+		return "It was delivered again. Make the write idempotent, for example with a unique key, or store the offsets in the same database transaction."
+	case produce == nil:
+	case !isRedelivered && failed != nil && !failed.Producer.Idempotent:
+		return "The producer is not idempotent, so it repeated a write whose response was lost. Set enable.idempotence=true."
+	case isRedelivered && !produce.Producer.Transactional:
+		return "It was delivered again after a write outside a transaction. Set transactional.id, and commit the offsets in the transaction."
+	case isRedelivered && t.commit != nil && t.commit.Kind == relay.Commit:
+		return "It was written in a transaction, but its offset was committed outside of it. Send the offsets to the transaction."
+	}
+	return ""
+}
+
+func (in *Injector) diagnoseLoss(t *trace, events []relay.Event) (cause string, isUnexplained bool) {
+	findProduce := func(match func(*relay.Request) bool) *relay.Request {
+		// The other processes left the record to be processed again.
+		return t.find(func(r *relay.Request) bool {
+			return isProduce(r) && (t.commit == nil || r.Client == t.commit.Client) && match(r)
+		})
+	}
+	produce := findProduce(isProduce)
+	rejected := findProduce(func(r *relay.Request) bool { return r.ErrorCode != 0 && !kerr.TypedErrorForCode(r.ErrorCode).Retriable })
+	switch {
+	case findProduce((*relay.Request).IsWeaklyAcknowledged) != nil:
+		return "The producer does not wait for replication. Set acks=all.", false
+	case rejected != nil && (t.commit == nil || t.commit.Time >= rejected.End):
+		return "The application went on after the Produce was rejected. Check the result of every send.", false
+	case t.commit == nil || findProduce((*relay.Request).Succeeded) != nil:
+		return "", false
+	}
+	// happened reports whether the committer had an event of some kind in a time, which the trace then shows.
+	happened := func(kind relay.EventKind, from, to time.Duration) bool {
+		return slices.ContainsFunc(events, func(e relay.Event) bool {
+			return e.Client == t.commit.Client && e.Kind == kind && from <= e.Time && e.Time <= to
+		})
+	}
+	fetched, committed := t.requests[0].Time, t.commit.Time
+	if t.fetch != nil {
+		fetched = t.fetch.Time
+	}
+	isDuring := func(name string) bool {
+		return slices.ContainsFunc(in.Injected, func(f Fault) bool { return f.Name == name && f.Start <= committed && fetched <= f.End })
+	}
+	fact := "No Produce carried it. "
+	if t.Topics.IsSink {
+		fact = "Its offset was committed, but it is not in the sink. "
+	}
+	switch {
+	case produce != nil && committed < produce.Time:
+		return "Its offset was committed before its Produce was sent. Commit only after the output has been acknowledged.", false
+	case happened(relay.Stopping, fetched-margin, committed):
+		return "Its offset was committed during a shutdown, without its output. Finish the batch and flush before committing, or before closing a consumer that commits automatically.", false
+	case produce != nil:
+		return "Its offset was committed while its Produce was not acknowledged. Commit only after a flush that leaves nothing unsent.", false
+	case t.fetch == nil || t.fetch.Client != t.commit.Client:
+		return fmt.Sprintf("%s committed past it without having fetched it. Look at how the consumer chooses its first offset.", t.commit.Client.Name), false
+	case isDuring(DependencyOutage):
+		return fact + "The dependency was broken between the fetch and the commit. After a failed call, retry or exit without committing.", false
+	case isDuring("registry-outage") || isDuring("proxy-outage"):
+		return fact + "The application skipped it while HTTP requests were failing. After status 503, retry or exit without committing.", false
+	case t.commit.State != relay.Completed && happened(relay.Ended, committed, t.commit.End+margin):
+		return fact + "The process ended at its commit, with that work still to do. Commit only after the write has succeeded.", false
+	case happened(relay.Assigned, fetched, committed) || happened(relay.Rebalancing, fetched, committed+margin/2): // a client revokes before it rejoins
+		return fact + "The group began to rebalance after the fetch, and the record was committed without being fetched again. Look at what a rebalance does to pending records and to the position.", false
+	case happened(relay.Ended, committed, t.commit.End+margin):
+		return fact + "The process ended soon after the commit.", false
+	}
+	return fact + "The process went on, and its group did not change.", true
 }

@@ -3,7 +3,7 @@ package faults
 import (
 	"cmp"
 	"fmt"
-	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -19,26 +18,29 @@ import (
 
 const (
 	maxListedRecords = 5
-	// maxRepeats bounds the requests of one process, kind and outcome in an explanation, since clients retry.
-	maxRepeats = 3
 	// maxLines bounds the events of one record in an explanation, since a program may restart many times.
-	maxLines = 24
-	// maxLinger is how long after its commit a record is assumed to leave a producer at the latest.
-	maxLinger = time.Second
+	maxLines = 36
 )
 
-// Explain lists the records of each problem, and follows the first one through the requests and the faults. It also
-// returns those requests.
-func (in *Injector) Explain(problems []compare.Problem) (text string, evidence []relay.Request) {
-	var out strings.Builder
-	history := in.Relay.History()
+// Explanation describes the problems of a run.
+type Explanation struct {
+	Text  string
+	Lines []Line // of the first trace in Text
+	// MayBeFiltered is set if the application passed over a record while nothing failed, perhaps on purpose.
+	MayBeFiltered bool
+}
+
+// Explain lists the records of each problem, and follows the earliest one through the requests and the faults.
+func (in *Injector) Explain(problems []compare.Problem) (e Explanation) {
+	history, events := in.Relay.History(), in.Relay.Events()
 	for _, p := range problems {
-		fmt.Fprintf(&out, "%s %s:\n", plural.Count(len(p.Records), "record"), p.Label())
+		p, input := p.SortedBy(arrivalTimes(history))
+		e.Text += fmt.Sprintf("%s %s%s:\n", plural.Count(len(p.Records), "record"), p.Label(), describePlaces(input))
 		for _, r := range p.Records[:min(len(p.Records), maxListedRecords)] {
-			fmt.Fprintf(&out, "  %s\n", Describe(r))
+			e.Text += fmt.Sprintf("  %s\n", Describe(r))
 		}
 		if more := len(p.Records) - maxListedRecords; more > 0 {
-			fmt.Fprintf(&out, "  and %d more\n", more)
+			e.Text += fmt.Sprintf("  and %d more\n", more)
 		}
 		var places []string
 		for _, r := range slices.Concat(p.Input, p.Output) {
@@ -47,16 +49,32 @@ func (in *Injector) Explain(problems []compare.Problem) (text string, evidence [
 			}
 		}
 		if len(places) > 0 {
-			fmt.Fprintf(&out, "The first is at %s:\n", strings.Join(places[:min(len(places), maxListedRecords)], ", "))
+			e.Text += fmt.Sprintf("The earliest is at %s:\n", strings.Join(places[:min(len(places), maxListedRecords)], ", "))
 		}
-		requests := trace(history, p)
-		in.narrate(&out, requests, truncations(history, requests, p))
-		if cause := in.diagnose(p, requests); cause != "" {
-			fmt.Fprintln(&out, cause)
+		t := newTrace(history, events, p)
+		lines := in.lines(t, history)
+		if later := p.Overtaker(); later != nil {
+			lines = append(lines, overtaking(history, p, later)...)
 		}
-		evidence = append(evidence, requests...)
+		lines = arrange(lines)
+		cause, isUnexplained := in.diagnose(t, events)
+		if e.Text += narrate(lines); cause != "" {
+			e.Text += cause + "\n"
+		}
+		e.MayBeFiltered = e.MayBeFiltered || isUnexplained
+		if e.Lines == nil {
+			e.Lines = lines
+		}
 	}
-	return out.String(), evidence
+	return e
+}
+
+// ExplainFault tells what the processes did from the start of a fault until some seconds after it.
+func (in *Injector) ExplainFault(f Fault) Explanation {
+	const aftermath = 10 * time.Second
+	lines := in.surroundings(f.Start+margin, f.Start, f.End+aftermath, func(*relay.Client) bool { return true })
+	lines = arrange(slices.DeleteFunc(lines, func(l Line) bool { return l.Start < f.Start }))
+	return Explanation{Text: narrate(lines), Lines: lines}
 }
 
 // Describe returns the beginning of a record's key and value.
@@ -64,127 +82,72 @@ func Describe(r compare.Record) string {
 	return strings.TrimSpace(fmt.Sprintf("%.60s %.120s", terminal.Quote(r.Key), terminal.Quote(r.Value)))
 }
 
-// trace selects the requests that fetched or produced the first record of p, and the attempts to commit it up to
-// the first success. For a record without output, it adds the Produce requests that carried it. If none is known
-// to, it adds the failed ones that may have.
-func trace(history []relay.Request, p compare.Problem) (requests []relay.Request) {
-	type outcome struct {
-		client    *relay.Client
-		kind      relay.Kind
-		succeeded bool
-	}
-	repeats := map[outcome]int{}
-	var reader *relay.Client                  // the last process that fetched the record
-	inTransaction := map[*relay.Client]bool{} // the process's open transaction has the record's offset
-	committed := false
-	var pendingUntil time.Duration // the time of the commit, once there is one
-	carriers := map[int]bool{}     // by position in the history
-	for i := range history {
-		if len(p.Output) == 0 && p.Kind != compare.Unprocessed && carried(&history[i], p) != nil {
-			carriers[i] = true
-		}
-	}
-	for i, r := range history {
-		if !committed {
-			pendingUntil = r.Time
-		}
-		relevant := slices.ContainsFunc(p.Input, r.Covers)
-		switch r.Kind {
-		case relay.Fetch:
-			if relevant {
-				reader = r.Client
+// arrivalTimes returns a function that tells when a fetch first reached or passed an input record.
+func arrivalTimes(history []relay.Request) func(*kgo.Record) time.Duration {
+	ends, times := map[relay.Partition][]int64{}, map[relay.Partition][]time.Duration{} // both ascending
+	for _, r := range history {
+		for _, g := range r.Ranges {
+			if earlier := ends[g.Partition]; r.Kind == relay.Fetch && (len(earlier) == 0 || g.End > earlier[len(earlier)-1]) {
+				ends[g.Partition], times[g.Partition] = append(earlier, g.End), append(times[g.Partition], r.Time)
 			}
-		case relay.Produce:
-			mayHaveCarried := len(carriers) == 0 && r.Client == reader && !r.Succeeded() && r.Time < pendingUntil+maxLinger
-			relevant = slices.ContainsFunc(p.Output, r.Covers) || carriers[i] || len(p.Output) == 0 && mayHaveCarried
-		case relay.Commit:
-			relevant = relevant && !committed
-			committed = committed || relevant && r.Succeeded()
-		case relay.TxnOffsets:
-			relevant = relevant && !committed
-			inTransaction[r.Client] = inTransaction[r.Client] || relevant && r.Succeeded()
-		case relay.TxnCommit, relay.TxnAbort:
-			relevant = inTransaction[r.Client]
-			inTransaction[r.Client] = relevant && !r.Succeeded()
-			committed = committed || relevant && hasCommitted(&r)
-		}
-		if o := (outcome{r.Client, r.Kind, r.Succeeded()}); relevant && repeats[o] < maxRepeats {
-			repeats[o]++
-			requests = append(requests, r)
 		}
 	}
-	return requests
+	return func(r *kgo.Record) time.Duration {
+		p := partitionOf(r)
+		if i, _ := slices.BinarySearch(ends[p], r.Offset+1); i < len(ends[p]) {
+			return times[p][i]
+		}
+		return math.MaxInt64
+	}
 }
 
-// carried returns the first record of p as a Produce request had it, or nil.
-func carried(r *relay.Request, p compare.Problem) *kgo.Record {
-	for _, record := range r.Records(localcluster.Decompressor()) {
-		isOtherOutput := slices.Contains(p.Topics.OtherOutputs, record.Topic)
-		isInput := len(p.Input) > 0 && record.Topic == p.Input[0].Topic
-		if !isOtherOutput && !isInput && p.Topics.Identify(record) == p.Records[0] {
-			return record
+// describePlaces names the first ranges of offsets among some records, which show whether whole batches are affected.
+func describePlaces(records []*kgo.Record) string {
+	var ranges []relay.Range
+	for _, r := range records {
+		next := relay.Range{Partition: partitionOf(r), Start: r.Offset, End: r.Offset + 1}
+		if i := slices.IndexFunc(ranges, func(g relay.Range) bool { return g.Partition == next.Partition && g.End == next.Start }); i >= 0 {
+			ranges[i].End++
+		} else if r.Topic != "" && len(ranges) <= maxListedRecords {
+			ranges = append(ranges, next)
 		}
 	}
-	return nil
+	text := ""
+	for i, g := range ranges {
+		if i == maxListedRecords {
+			return text + " and elsewhere"
+		}
+		text += fmt.Sprintf(", %v@%d", g.Partition, g.Start)
+		if g.End > g.Start+1 {
+			text += fmt.Sprint("-", g.End-1)
+		}
+	}
+	return strings.Replace(text, ", ", ", from ", 1)
 }
 
-// line is an event of an explanation.
-type line struct {
-	at   time.Duration
-	text string
+// overtaking describes the write of a later record with the same key as the first of p.
+func overtaking(history []relay.Request, p compare.Problem, later *kgo.Record) []Line {
+	i := slices.IndexFunc(history, func(r relay.Request) bool { return isProduce(&r) && r.Covers(later) })
+	if i < 0 {
+		return nil
+	}
+	r := history[i]
+	return []Line{{r.Time, r.End, fmt.Sprintf("%s wrote the later record %s to %s", r.Client.Name, Describe(p.Topics.Identify(later)), compare.Address(later)), true}}
 }
 
-// truncations describes the writes of a lost record that were acknowledged with acks=1. Each is dated by the write
-// that took its offset, if there is one.
-func truncations(history, requests []relay.Request, p compare.Problem) (lines []line) {
-	for _, r := range requests {
-		if p.Kind != compare.Lost || len(p.Output) > 0 || !r.IsWeaklyAcknowledged() || !r.Succeeded() {
-			continue
-		}
-		record := carried(&r, p)
-		if record == nil || !slices.Contains(p.Topics.OutputNames, record.Topic) {
-			continue
-		}
-		l := line{r.End, compare.Address(record) + " was truncated after this acknowledgement"}
-		if i := slices.IndexFunc(history, func(later relay.Request) bool {
-			return isProduce(&later) && later.End > r.End && later.Covers(record)
-		}); i >= 0 {
-			l = line{history[i].End, compare.Address(record) + " was truncated: a new leader gave its offset to another record"}
-		}
-		lines = append(lines, l)
+// arrange sorts lines by time, and leaves out the middle of too many.
+func arrange(lines []Line) []Line {
+	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Start, b.Start) })
+	if omitted := len(lines) - maxLines; omitted > 1 {
+		first := maxLines / 2
+		lines = slices.Replace(lines, first, first+omitted, Line{Start: lines[first].Start, Text: fmt.Sprintf("(%d further events)", omitted)})
 	}
 	return lines
 }
 
-// narrate writes requests and other events in the order of time, with the faults during the requests, or else the
-// next fault.
-func (in *Injector) narrate(w io.Writer, requests []relay.Request, events []line) {
-	if len(requests) == 0 {
-		return
-	}
-	var lines []line
-	first, last := requests[0].Time, time.Duration(0)
-	for _, r := range requests {
-		last = max(last, r.End)
-	}
-	for _, f := range in.Injected {
-		switch {
-		case f.End >= first && f.Start <= last:
-			lines = append(lines, line{f.Start, fmt.Sprintf("fault %s: %s", f.Name, f.Effect)})
-		case f.Start > last && len(lines) == 0:
-			lines = append(lines, line{f.Start, fmt.Sprintf("no fault during these requests; the next was %s: %s", f.Name, f.Effect)})
-		}
-	}
-	for _, r := range requests {
-		lines = append(lines, line{r.Time, r.Client.Name + " " + r.String()})
-	}
-	lines = append(lines, events...)
-	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
-	if omitted := len(lines) - maxLines; omitted > 1 {
-		first := maxLines / 2
-		lines = slices.Replace(lines, first, first+omitted, line{lines[first].at, fmt.Sprintf("(%d further events)", omitted)})
-	}
+func narrate(lines []Line) (text string) {
 	for _, l := range lines {
-		fmt.Fprintf(w, "%8.3fs  %s\n", l.at.Seconds(), l.text)
+		text += fmt.Sprintf("%8.3fs  %s\n", l.Start.Seconds(), l.Text)
 	}
+	return text
 }

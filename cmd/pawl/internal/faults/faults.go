@@ -18,7 +18,7 @@ type kind struct {
 	// inject applies the fault and undoes it at the end of the step. The caller removes the relay's rule.
 	// It returns what it did, or "" if it found no target. An aimed fault that achieves nothing calls miss or retry.
 	inject            func(*injection) (effect string, err error)
-	shortest, longest time.Duration // in the schedule, which stops while a fault waits for the application
+	shortest, longest time.Duration // in the schedule, which stops while a fault waits for the application; 0 for a fault outside it
 	aimed             bool
 	once              bool // it is only in the first round
 	needsInstance     bool
@@ -45,6 +45,7 @@ var kinds = map[string]kind{
 	"partition":          {inject: isolateLeader, shortest: 2 * time.Second, longest: 6 * time.Second, minNodes: 2},
 	"power-failure":      {inject: cutPower, shortest: time.Second, longest: 2 * time.Second},
 
+	DependencyOutage:  {inject: failDependency, aimed: true},
 	"proxy-outage":    {inject: failProxy, service: localcluster.Proxy},
 	"registry-outage": {inject: failRegistry, service: localcluster.Registry},
 }

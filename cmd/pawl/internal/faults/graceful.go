@@ -25,7 +25,6 @@ func restartGracefully(j *injection) (string, error) {
 	if len(stopped) == 0 {
 		return j.miss("no process fetched or produced records")
 	}
-	j.sleepUntil(j.end)
 	return fmt.Sprintf("asked %s to stop in the middle of a batch", strings.Join(stopped, " and then ")), nil
 }
 

@@ -46,11 +46,16 @@ type Injector struct {
 	Outage time.Duration
 	// Services is nil if the cluster has no HTTP services.
 	Services *ServiceTraffic
-	// Work may be nil, unless there are Services.
+	// Dependency is nil if the application has none that can be broken.
+	Dependency *Dependency
+	// OneRound ends a schedule once it has had each fault.
+	OneRound bool
+	// Work may be nil, unless there are Services or a Dependency.
 	Work Work
-	// BeforeFaults and AfterFault may be nil. The schedule waits for them, and ends if AfterFault returns an error.
-	// The cluster is healthy when they are called.
+	// These functions may be nil. The schedule waits for them, and ends if one returns an error. The cluster is healthy
+	// when they are called.
 	BeforeFaults func()
+	BeforeFault  func() error
 	AfterFault   func(Fault) error
 
 	// Injected lists the faults that have found a target.
@@ -71,6 +76,10 @@ type Work interface {
 	IsRepeat(*relay.Request) bool
 	// HasUncommitted reports whether a restart would make the application repeat work.
 	HasUncommitted() bool
+	// HasSkipped reports whether a record is committed but not in the output, and whether that can be known.
+	HasSkipped() (skipped, known bool)
+	// WatchCommits returns a function that reports whether input from after this call has been committed.
+	WatchCommits() func() bool
 	// PauseInput stops feeding the application until resume is called.
 	PauseInput() (resume func())
 }
@@ -85,7 +94,7 @@ type Fault struct {
 func Names() []string { return slices.Sorted(maps.Keys(kinds)) }
 
 // Select checks the arguments of Inject for a number of nodes and instances, and returns the faults to inject.
-func Select(duration time.Duration, names []string, nodes, instances int, hasServices bool) ([]string, error) {
+func Select(duration time.Duration, names []string, nodes, instances int, hasServices, hasDependency bool) ([]string, error) {
 	if duration < minDuration {
 		return nil, fmt.Errorf("%v is too short for a fault, want at least %v", duration, minDuration)
 	}
@@ -97,6 +106,8 @@ func Select(duration time.Duration, names []string, nodes, instances int, hasSer
 			return fmt.Errorf("the fault %s needs an instance of the application; start one with Cluster.Run", name)
 		case k.service != "" && !hasServices:
 			return fmt.Errorf("the fault %s needs the HTTP services of pawl chaos", name)
+		case name == DependencyOutage && !hasDependency:
+			return fmt.Errorf("the fault %s needs --break and --restore of pawl chaos", name)
 		case nodes < k.minNodes:
 			return fmt.Errorf("the fault %s needs several nodes, at least %d", name, k.minNodes)
 		}
@@ -115,7 +126,7 @@ func Select(duration time.Duration, names []string, nodes, instances int, hasSer
 
 // Inject injects the named faults, or all that apply, one at a time. It then waits until the cluster is healthy.
 func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []string) error {
-	selected, err := Select(duration, names, len(in.Cluster.Nodes), len(in.instances), in.Services != nil)
+	selected, err := Select(duration, names, len(in.Cluster.Nodes), len(in.instances), in.Services != nil, in.Dependency != nil)
 	if err != nil {
 		return err
 	}
@@ -124,7 +135,13 @@ func (in *Injector) Inject(ctx context.Context, duration time.Duration, names []
 	}
 	steps := newSchedule(in.Seed, in.schedules, duration, selected)
 	in.schedules++
-	in.Logf("injecting for %v: %s", duration, strings.Join(selected, ", "))
+	if in.OneRound {
+		steps = firstRound(steps)
+	}
+	if slices.Contains(selected, DependencyOutage) {
+		steps = withDependencyOutage(steps, in.Seed)
+	}
+	in.Logf("injecting: %s", strings.Join(selected, ", "))
 
 	earlier := len(in.Injected)
 	j := &injection{Injector: in, ctx: ctx, duration: duration, origin: in.Relay.Now(), achieved: map[string]bool{}}
@@ -200,6 +217,9 @@ func (in *Injector) removeMember(m relay.Member) bool {
 	if rejection, ok := errors.AsType[*kerr.Error](err); err == nil || ok && !rejection.Retriable {
 		in.Relay.Forget(m)
 	}
+	if err == nil && !m.Client.IsClosed() {
+		m.Client.Note(relay.Left, "was removed from its group")
+	}
 	return err == nil
 }
 
@@ -241,7 +261,9 @@ func (j *injection) runSteps(steps []step, selected []string) error {
 	if err := j.failUsedServices(selected); err != nil {
 		return err
 	}
-	j.sleepUntil(j.duration)
+	if !j.OneRound {
+		j.sleepUntil(j.duration)
+	}
 	return nil
 }
 
@@ -268,28 +290,31 @@ func (j *injection) attempt() error {
 	if err := j.awaitCluster(); err != nil {
 		return err
 	}
+	if j.BeforeFault != nil && j.ctx.Err() == nil {
+		if err := j.BeforeFault(); err != nil {
+			return err
+		}
+	}
 	if kinds[j.fault].aimed {
 		j.delayUntil(j.isStable)
 	}
+	if err := j.ctx.Err(); err != nil {
+		return err
+	}
 	start := j.Relay.Now()
 	j.origin, j.missed, j.retriable = start-j.start, "", false
-	if j.end > j.start {
-		j.Logf("%s for %v", j.fault, j.end-j.start)
-	} else {
-		j.Logf("%s", j.fault)
-	}
+	j.Logf("%s", j.fault)
 	effect, err := kinds[j.fault].inject(j)
 	j.Relay.SetRule(nil)
-	if err := cmp.Or(j.ctx.Err(), err); err != nil {
+	fault := Fault{j.fault, effect, start, j.Relay.Now()}
+	if effect != "" {
+		j.Injected = append(j.Injected, fault)
+	}
+	if err := cmp.Or(err, j.ctx.Err()); err != nil {
 		return err
 	}
 	j.Logf("  %s", cmp.Or(effect, "found no target"))
-	if effect == "" {
-		return nil
-	}
-	fault := Fault{j.fault, effect, start, j.Relay.Now()}
-	j.Injected = append(j.Injected, fault)
-	if j.AfterFault == nil {
+	if effect == "" || j.AfterFault == nil {
 		return nil
 	}
 	if err := j.awaitCluster(); err != nil {

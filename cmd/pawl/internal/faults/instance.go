@@ -29,7 +29,7 @@ type Instance struct {
 	name      string
 	main      Main
 	current   *supervisor // nil while it is down
-	stopped   bool        // for good
+	stopped   bool
 	processes atomic.Int32
 	running   sync.WaitGroup
 }
@@ -50,7 +50,7 @@ func (in *Injector) Run(name string, main Main) *Instance {
 	return i
 }
 
-// Stop ends the context of the current process for good. It leaves the connections open until all processes have
+// Stop ends the context of the current process, until Restart. It leaves the connections open until all processes have
 // returned, or at most for limit.
 func (i *Instance) Stop(limit time.Duration) error {
 	if i.stopped {
@@ -72,6 +72,12 @@ func (i *Instance) Stop(limit time.Duration) error {
 	case <-time.After(limit):
 		return fmt.Errorf("instance %s is still running %v after its context ended", i.name, limit)
 	}
+}
+
+// Restart starts an instance that was stopped.
+func (i *Instance) Restart() {
+	i.stopped = false
+	i.start()
 }
 
 // Crash ends the current process, if there is one, without waiting for it.
@@ -116,7 +122,7 @@ func (in *Injector) instanceOf(c *relay.Client) *Instance {
 func (i *Instance) supervise(ctx context.Context, s *supervisor) {
 	for ctx.Err() == nil {
 		client := s.client.Load()
-		err := i.main(ctx, client)
+		err := i.runProcess(ctx, client)
 		if ctx.Err() != nil || client.IsClosed() {
 			break
 		}
@@ -137,6 +143,25 @@ func (i *Instance) supervise(ctx context.Context, s *supervisor) {
 		s.client.Store(i.newClient())
 	}
 	s.client.Load().Close()
+}
+
+// runProcess notes how a process ends.
+func (i *Instance) runProcess(ctx context.Context, client *relay.Client) error {
+	defer context.AfterFunc(ctx, func() {
+		if !client.IsClosed() {
+			client.Note(relay.Stopping, "was asked to stop")
+		}
+	})()
+	err := i.main(ctx, client)
+	switch {
+	case client.IsClosed():
+		client.Note(relay.Ended, "was killed")
+	case err != nil:
+		client.Note(relay.Ended, "exited: "+err.Error())
+	default:
+		client.Note(relay.Ended, "exited")
+	}
+	return err
 }
 
 func (s *supervisor) kill() {

@@ -31,7 +31,7 @@ func newSchedule(seed, index uint64, duration time.Duration, names []string) (st
 		return (low + time.Duration(rng.Int64N(int64(high-low)+1))).Truncate(time.Millisecond)
 	}
 	round := slices.Compact(slices.Sorted(slices.Values(names)))
-	round = slices.DeleteFunc(round, func(name string) bool { return kinds[name].service != "" })
+	round = slices.DeleteFunc(round, func(name string) bool { return kinds[name].longest == 0 })
 	var now time.Duration
 	for len(round) > 0 {
 		rng.Shuffle(len(round), func(i, j int) { round[i], round[j] = round[j], round[i] })
@@ -47,6 +47,16 @@ func newSchedule(seed, index uint64, duration time.Duration, names []string) (st
 			steps = append(steps, step{name, start, now, rng.Uint64()})
 		}
 		round = slices.DeleteFunc(round, func(name string) bool { return kinds[name].once })
+	}
+	return steps
+}
+
+// firstRound returns the steps before the first repetition of a fault.
+func firstRound(steps []step) []step {
+	for i, s := range steps {
+		if slices.ContainsFunc(steps[:i], func(earlier step) bool { return earlier.fault == s.fault }) {
+			return steps[:i]
+		}
 	}
 	return steps
 }

@@ -35,8 +35,8 @@ func TestScheduleDependsOnlyOnSeedIndexAndSetOfFaults(t *testing.T) {
 func TestHalfAMinuteHasEveryAimedFaultAndAMinuteEveryFault(t *testing.T) {
 	for seed := range uint64(200) {
 		for name, k := range kinds {
-			if k.service != "" {
-				continue // it follows the first use of its service
+			if k.longest == 0 {
+				continue // it is outside the schedule
 			}
 			duration := time.Minute
 			if k.aimed {
@@ -52,5 +52,18 @@ func TestHalfAMinuteHasEveryAimedFaultAndAMinuteEveryFault(t *testing.T) {
 func TestOutageComesOnce(t *testing.T) {
 	if steps := newSchedule(1, 0, time.Minute, []string{"outage"}); len(steps) != 1 {
 		t.Errorf("got %+v", steps)
+	}
+}
+
+func TestFirstRoundHasEachFaultOnce(t *testing.T) {
+	want := slices.DeleteFunc(Names(), func(name string) bool { return kinds[name].service != "" })
+	for seed := range uint64(200) {
+		var names []string
+		for _, s := range withDependencyOutage(firstRound(newSchedule(seed, 0, time.Minute, Names())), seed) {
+			names = append(names, s.fault)
+		}
+		if slices.Sort(names); !slices.Equal(names, want) {
+			t.Fatalf("seed %d: got %v", seed, names)
+		}
 	}
 }

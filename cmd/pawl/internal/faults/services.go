@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 )
 
 // ServiceTraffic counts the application's requests to the HTTP services, and fails them during an outage. It is safe
@@ -68,7 +69,7 @@ func (j *injection) failUsedServices(selected []string) error {
 // failService exposes a program that skips a record, or stops, when an HTTP request fails.
 func failService(j *injection, service localcluster.Service) (string, error) {
 	const (
-		cacheTime = 8 * time.Second // without a request, after which the program is assumed to cache the responses
+		cacheTime = 2 * time.Second // without a request, after which the program is assumed to cache the responses
 		length    = 8 * time.Second // from the first request; it outlasts the default retries of Confluent's clients
 	)
 	j.Services.setDown(service)
@@ -94,6 +95,7 @@ func failService(j *injection, service localcluster.Service) (string, error) {
 func (j *injection) emptyCaches(isHit func() bool) bool {
 	const quietTime = 400 * time.Millisecond // a Produce that is under way may be written without an acknowledgement
 	defer j.Work.PauseInput()()
+	paused := j.Relay.Now()
 	j.delay(quietTime, never)
 	if j.hasSent(hasCommitted) {
 		j.delay(maxDelay, func() bool { return isHit() || j.Relay.Idle() >= quietTime && !j.Work.HasUncommitted() })
@@ -109,7 +111,11 @@ func (j *injection) emptyCaches(isHit func() bool) bool {
 	j.delay(GracePeriod, func() bool {
 		return !slices.ContainsFunc(instances, func(i *Instance) bool { return !i.current.returned.Load() })
 	})
-	if j.Work.HasUncommitted() {
+	// Work counts only acknowledged output.
+	mayHaveWritten := j.hasSent(func(r *relay.Request) bool {
+		return isProduce(r) && r.Time > paused && r.State != relay.Completed && !r.IsWeaklyAcknowledged()
+	})
+	if j.Work.HasUncommitted() || mayHaveWritten {
 		j.miss("the restarted program began with records that it had already processed")
 		j.retriable = wasDrained
 	}

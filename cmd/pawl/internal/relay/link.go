@@ -148,6 +148,7 @@ func (l *link) passResponse(frame []byte) []byte {
 	}
 	req.State, req.Topics = Completed, nil
 	l.client.activity.noteOutcome(req)
+	l.client.noteMembership(req)
 	r.recordFetch(req, fetched)
 	return frame
 }

@@ -30,6 +30,7 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 	switch body := body.(type) {
 	case *kmsg.JoinGroupRequest:
 		req.Client.rebalancing = true
+		req.Client.note(Event{Kind: Rebalancing, Text: "sent JoinGroup"})
 		member(kmsg.Heartbeat, body.Group, body.MemberID)
 	case *kmsg.LeaveGroupRequest:
 		req.leaves = true
@@ -45,6 +46,7 @@ func (r *Relay) observeRequest(req *Request, body kmsg.Request) {
 		member(req.Key, body.Group, body.MemberID)
 		req.leaves = body.MemberEpoch < 0
 	case *kmsg.FetchRequest:
+		req.ReadsUncommitted = body.IsolationLevel == 0
 		for _, t := range body.Topics {
 			for _, p := range t.Partitions {
 				r.noteFetched(req.Client, r.partition(t.Topic, t.TopicID, p.Partition), 0)
@@ -143,7 +145,8 @@ func (r *Relay) observeResponse(req *Request, body kmsg.Response) (fetched []Ran
 		req.Client.rebalancing = body.ErrorCode != 0
 		noteError(body.ErrorCode)
 		if body.ActiveTasks != nil {
-			r.noteAssignment(req.Client, nil) // a task does not name its topics
+			req.Client.activity.Assigned = r.Now()
+			req.Client.note(Event{Kind: Assigned, Text: "was assigned tasks"}) // a task does not name its topics
 		}
 	case *kmsg.FetchResponse:
 		for _, t := range body.Topics {
@@ -221,6 +224,7 @@ func (r *Relay) noteCommitted(req *Request) {
 // noteAssignment replaces the partitions of a client.
 func (r *Relay) noteAssignment(c *Client, assigned []Partition) {
 	c.activity.Assigned = r.Now()
+	c.note(Event{Kind: Assigned, Text: describeAssignment(assigned), Partitions: assigned})
 	maps.DeleteFunc(r.assignees, func(_ Partition, assignee *Client) bool { return assignee == c })
 	for _, p := range assigned {
 		r.assignees[p] = c
@@ -251,7 +255,8 @@ func (r *Relay) recordFetch(req *Request, fetched []Range) {
 		r.noteFetched(req.Client, g.Partition, g.End)
 	}
 	if len(fetched) > 0 {
-		r.record(&Request{Client: req.Client, Key: req.Key, Kind: Fetch, State: Completed, Delivers: true, Time: req.End, End: req.End, Ranges: fetched})
+		r.record(&Request{Client: req.Client, Key: req.Key, Kind: Fetch, State: Completed, Delivers: true, Time: req.End, End: req.End, Ranges: fetched,
+			ReadsUncommitted: req.ReadsUncommitted})
 	}
 }
 

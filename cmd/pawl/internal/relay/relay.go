@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxHistory bounds the recorded requests. The oldest are discarded.
+	// maxHistory bounds the recorded requests, events and lines of output. The oldest are discarded.
 	maxHistory = 200_000
 	// maxBatchBytes bounds the produced records in the history. Later ones are not kept.
 	maxBatchBytes = 128 << 20
@@ -44,19 +44,20 @@ type Relay struct {
 	start   time.Time
 	workers sync.WaitGroup
 
-	mu          sync.Mutex
-	changed     sync.Cond // the rule was replaced or a client was closed
-	rule        Rule      // or nil
-	clients     []*Client
-	history     []*Request
-	unsupported error
-	batchBytes  int                 // of the history
-	topics      map[[16]byte]string // names by id, from Metadata responses
-	members     map[Member]bool
-	fetched     map[Partition]int64              // for each requested partition, the end of the records that were fetched
-	readers     map[Partition]*Client            // the last to request or to receive its records
-	assignees   map[Partition]*Client            // the last to which a consumer group assigned it
-	committed   map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
+	mu             sync.Mutex
+	changed        sync.Cond // the rule was replaced or a client was closed
+	rule           Rule      // or nil
+	clients        []*Client
+	history        []*Request
+	events, output []Event
+	unsupported    error
+	batchBytes     int                 // of the history
+	topics         map[[16]byte]string // names by id, from Metadata responses
+	members        map[Member]bool
+	fetched        map[Partition]int64              // for each requested partition, the end of the records that were fetched
+	readers        map[Partition]*Client            // the last to request or to receive its records
+	assignees      map[Partition]*Client            // the last to which a consumer group assigned it
+	committed      map[Subscription]map[int32]int64 // by partition, the highest offset that a broker accepted
 }
 
 // Subscription is a topic for which a group has committed offsets.

@@ -52,11 +52,12 @@ type Request struct {
 	End       time.Duration // when the relay last passed or dropped one of its frames
 	Held      time.Duration
 	// Ranges are the offsets that were fetched, written or committed. Copies of the request share the elements.
-	Ranges    []Range
-	InGroup   bool  // its client had joined a group
-	Advances  bool  // it commits a transaction, or an offset that its group had not committed
-	ErrorCode int16 // the first one in the response to a write or a heartbeat
-	Delivers  bool  // its response has records
+	Ranges           []Range
+	InGroup          bool  // its client had joined a group
+	Advances         bool  // it commits a transaction, or an offset that its group had not committed
+	ErrorCode        int16 // the first one in the response to a write or a heartbeat
+	Delivers         bool  // its response has records
+	ReadsUncommitted bool  // it is a Fetch that may return the records of aborted transactions
 
 	// Producer and Batches describe a Produce. Batches has the records of each range, or is nil once the history is
 	// too large.

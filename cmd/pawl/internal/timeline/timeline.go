@@ -21,7 +21,9 @@ type Page struct {
 type Section struct {
 	Heading string
 	Text    string
-	Rows    []Row // the chart's axis covers their spans
+	Rows    []Row
+	// From and To are the range of the chart. If To is 0, the chart covers all spans.
+	From, To time.Duration
 }
 
 // Row is the spans of one actor. Later spans are drawn over earlier ones.
@@ -47,6 +49,7 @@ const (
 	Green Color = "green"
 	Amber Color = "amber"
 	Red   Color = "red"
+	Black Color = "black"
 )
 
 //go:embed page.html
@@ -65,9 +68,12 @@ func (p Page) WriteFile(path string) error {
 // axis is a range of time that is not empty. Its exported methods serve the template.
 type axis struct{ start, end time.Duration }
 
-func newAxis(rows []Row) axis {
+func newAxis(section Section) axis {
+	if section.To > section.From {
+		return axis{section.From, section.To}
+	}
 	a, empty := axis{end: 1}, true
-	for _, row := range rows {
+	for _, row := range section.Rows {
 		for _, s := range row.Spans {
 			if empty {
 				a, empty = axis{s.Start, s.Start + 1}, false
@@ -81,6 +87,17 @@ func newAxis(rows []Row) axis {
 // Left returns the position of t in percent.
 func (a axis) Left(t time.Duration) string {
 	return fmt.Sprintf("%.3f", 100*float64(t-a.start)/float64(a.end-a.start))
+}
+
+// Clip returns the parts of spans that are on the axis.
+func (a axis) Clip(spans []Span) (clipped []Span) {
+	for _, s := range spans {
+		if s.Start <= a.end && max(s.Start, s.End) >= a.start {
+			s.Start, s.End = max(s.Start, a.start), min(s.End, a.end)
+			clipped = append(clipped, s)
+		}
+	}
+	return clipped
 }
 
 // Width returns the length of s in percent.

@@ -3,6 +3,7 @@ package timeline
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,5 +34,12 @@ func TestPageEscapesTextAndPlacesSpans(t *testing.T) {
 		if strings.Contains(string(html), text) != want {
 			t.Errorf("contains %s: want %v in\n%s", text, want, html)
 		}
+	}
+}
+
+func TestRangeClipsSpans(t *testing.T) {
+	got := newAxis(Section{From: 10, To: 20}).Clip([]Span{{Start: 1, End: 5}, {Start: 5, End: 30}, {Start: 15}, {Start: 21}})
+	if want := []Span{{Start: 10, End: 20}, {Start: 15}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
