@@ -16,6 +16,10 @@ AVRO   = $(CHAOS) --input orders --output invoices --match json:id \
 SQLITE = $(CHAOS) --expect exactly-once \
 	--sink 'sqlite3 -cmd ".timeout 30000" "$$CHAOS_DIR/shop.db" "select id from orders"' \
 	-- .venv/bin/python sqlite_sink.py
+SHOP   = sqlite3 -cmd ".timeout 30000" "$$CHAOS_DIR/shop.db"
+BROKEN = pawl chaos --faults dependency-outage --duration 10s --aborted-input --sink '$(SHOP) "select id from orders"' \
+	--break '$(SHOP) "create trigger down before insert on orders begin select raise(abort, '\''down'\''); end"' \
+	--restore '$(SHOP) "drop trigger if exists down"' -- .venv/bin/python sqlite_sink.py
 OUTBOX = $(CHAOS) --input '' --output events -- .venv/bin/python outbox.py
 
 .PHONY: all lint pytest junit python java javascript avro sqlite outbox
@@ -57,6 +61,8 @@ avro: python/.venv/bin/pytest
 sqlite: python/.venv/bin/pytest
 	cd python && $(SQLITE)
 	cd python && $(SQLITE) --buggy | grep -A 100 'violation: [0-9]* lost'
+	cd python && $(BROKEN)
+	cd python && $(BROKEN) --careless | grep -A 100 'violation: [0-9]* lost'
 
 outbox: python/.venv/bin/pytest
 	cd python && $(OUTBOX)

@@ -53,7 +53,8 @@ func runRound(ctx context.Context, pawl string, round, parallel int, only []stri
 		}
 	}
 	self, err := os.Executable()
-	if err := errors.Join(err, os.MkdirAll(logDir, 0o777)); err != nil {
+	logDir, absErr := filepath.Abs(logDir)
+	if err := errors.Join(err, absErr, os.MkdirAll(logDir, 0o777)); err != nil {
 		return err
 	}
 	var runs []*run
@@ -74,15 +75,15 @@ func runRound(ctx context.Context, pawl string, round, parallel int, only []stri
 	}
 	running.Wait()
 
-	fmt.Println("| seed | program | commits | batches | instances | stays in its group | outcome | seconds | summary |\n|--:|---|---|---|--:|---|---|--:|---|")
+	fmt.Println("| seed | program | commits | batches | instances | stays in its group | outcome | seconds | since the loss | summary |\n|--:|---|---|---|--:|---|---|--:|--:|---|")
 	wrong := 0
 	for _, r := range runs {
 		outcome := r.outcome()
 		if outcome != passed && outcome != caught {
 			wrong++
 		}
-		fmt.Printf("| %d | %s | %v | %s | %d | %t | %s | %d | %s |\n",
-			r.seed, r.Kind, r.CommitInterval, r.Batching, r.Instances, r.StaysInGroup, outcome, r.result.WallMillis/1000, r.result.Summary)
+		fmt.Printf("| %d | %s | %v | %s | %d | %t | %s | %d | %.0f | %s |\n",
+			r.seed, r.Kind, r.CommitInterval, r.Batching, r.Instances, r.StaysInGroup, outcome, r.result.WallMillis/1000, r.verdictDelay().Seconds(), r.result.Summary)
 	}
 	if wrong > 0 {
 		return fmt.Errorf("%d of %d runs have a wrong outcome; %s has their logs", wrong, len(runs), logDir)

@@ -13,15 +13,22 @@ const (
 	deadConsumer  kind = "dead-consumer"  // its handler ends at an error, and its process lives on
 	poisonMessage kind = "poison-message" // exits at one record
 	skippedRecord kind = "skipped-record" // skips a record for which it cannot read the schema
+	failedInsert  kind = "failed-insert"  // logs a failed insert into its database, and commits
+	abortedRead   kind = "aborted-read"   // reads the records of aborted transactions
 
 	atLeastOnce kind = "at-least-once"
 	exactlyOnce kind = "exactly-once"
+	correctSink kind = "correct-sink" // the correction of failedInsert and abortedRead
 )
 
-// kinds begins with those whose runs are longest.
-var kinds = []kind{exactlyOnce, atLeastOnce, duplication, loss, reorderPool, reorderRetry, skippedRecord, deadConsumer, poisonMessage}
+// kinds begins with long runs. The position of a kind selects its seeds and habits.
+var kinds = []kind{exactlyOnce, atLeastOnce, duplication, loss, reorderPool, reorderRetry, skippedRecord, deadConsumer, poisonMessage,
+	correctSink, failedInsert, abortedRead}
 
-func (k kind) isCorrect() bool { return k == atLeastOnce || k == exactlyOnce }
+func (k kind) isCorrect() bool { return k == atLeastOnce || k == exactlyOnce || k == correctSink }
+
+// isSink reports whether the program writes to a database instead of a topic.
+func (k kind) isSink() bool { return k == correctSink || k == failedInsert || k == abortedRead }
 
 // batching is what a program processes at a time.
 type batching string

@@ -34,7 +34,7 @@ var (
 
 func (p program) isTransactional() bool { return p.Kind == exactlyOnce || p.Kind == duplication }
 
-// relay copies the topic input to the topic output.
+// relay copies the topic input to the topic output, or to a database.
 type relay struct {
 	program
 	client  *kgo.Client
@@ -93,6 +93,9 @@ func (r *relay) options() []kgo.Opt {
 		opts = append(opts, kgo.AutoCommitMarks(), kgo.AutoCommitInterval(r.CommitInterval))
 	default:
 		opts = append(opts, kgo.DisableAutoCommit())
+	}
+	if r.Kind.isSink() && r.Kind != abortedRead {
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
 	if r.Kind == reorderRetry {
 		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5))
@@ -158,6 +161,14 @@ func (r *relay) handle(ctx context.Context, record *kgo.Record) error {
 	} else if err != nil {
 		return err
 	}
+	if r.Kind.isSink() {
+		err := insert(record)
+		if err != nil && r.Kind == failedInsert {
+			log.Print(err)
+			return nil
+		}
+		return err
+	}
 	send := func() {
 		r.client.Produce(ctx, &kgo.Record{Key: record.Key, Value: record.Value}, func(_ *kgo.Record, err error) {
 			if err != nil {
@@ -175,6 +186,17 @@ func (r *relay) handle(ctx context.Context, record *kgo.Record) error {
 	time.Sleep(recordTime)
 	send()
 	return nil
+}
+
+// insert stands for a database, which is a file that --break moves away.
+func insert(record *kgo.Record) error {
+	time.Sleep(recordTime)
+	table, err := os.OpenFile(os.Getenv("CHAOS_DIR")+"/table", os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return fmt.Errorf("insert: %w", err)
+	}
+	_, err = fmt.Fprintf(table, "%s\n", record.Value)
+	return errors.Join(err, table.Close())
 }
 
 // readSchema stands for a deserializer with a cache. Only two kinds of program use the registry.

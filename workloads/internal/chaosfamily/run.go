@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,6 +19,8 @@ const (
 	maxRunTime = 15 * time.Minute
 	// recoveryAllowance is the default of pawl chaos --recovery.
 	recoveryAllowance = 2 * time.Minute
+	// maxVerdictDelay is the most from the commit of a lost record until the verdict.
+	maxVerdictDelay = time.Minute
 	// screenLines is the most that the report of a crash loop may have.
 	screenLines = 30
 )
@@ -49,8 +52,12 @@ type run struct {
 // execute runs pawl chaos with its default flags, apart from those that state the program's guarantee.
 func (r *run) execute(ctx context.Context, pawl, self, logPrefix string) {
 	args := []string{"chaos", "--json", "--verbose", fmt.Sprint("--seed=", r.seed), fmt.Sprint("--instances=", r.Instances)}
-	if r.Kind == reorderPool || r.Kind == reorderRetry || r.Kind.isCorrect() {
+	if r.Kind == reorderPool || r.Kind == reorderRetry || r.Kind.isCorrect() && !r.Kind.isSink() {
 		args = append(args, "--ordered")
+	}
+	if r.Kind.isSink() {
+		args = append(args, "--aborted-input", "--match=value", `--setup=touch "$CHAOS_DIR/table"`, `--sink=cat "$CHAOS_DIR/table"`,
+			`--break=cd "$CHAOS_DIR" && mv table away`, `--restore=cd "$CHAOS_DIR" && mv away table`)
 	}
 	if r.isTransactional() {
 		args = append(args, "--expect=exactly-once")
@@ -60,7 +67,8 @@ func (r *run) execute(ctx context.Context, pawl, self, logPrefix string) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, pawl, append(args, "--", self, relayCommand, string(switches))...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400") // so that more runs fit on a core
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400")   // so that more runs fit on a core
+	cmd.Env = append(cmd.Env, "TMPDIR="+filepath.Dir(logPrefix)) // a failed run keeps its directory
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	printed, runErr := cmd.Output()
@@ -76,7 +84,7 @@ func (r *run) execute(ctx context.Context, pawl, self, logPrefix string) {
 // symptoms are what the summary must say about each bug.
 var symptoms = map[kind]string{
 	loss: " lost", skippedRecord: " lost", reorderPool: " reordered", reorderRetry: " reordered", duplication: " duplicated",
-	deadConsumer: "stopped after", poisonMessage: " unprocessed",
+	deadConsumer: "stopped after", poisonMessage: " unprocessed", failedInsert: " lost", abortedRead: " unexpected",
 }
 
 func (r *run) outcome() outcome {
@@ -91,6 +99,8 @@ func (r *run) outcome() outcome {
 		return missed
 	case !strings.Contains(r.result.Summary, symptoms[r.Kind]):
 		return wrongCause
+	case r.verdictDelay() > maxVerdictDelay:
+		return late
 	case r.Kind == deadConsumer && r.blamesALaterFault():
 		return wrongCause
 	case r.Kind == poisonMessage && time.Duration(r.result.WallMillis)*time.Millisecond > r.timeOf(errPoison.Error())+recoveryAllowance:
@@ -99,6 +109,15 @@ func (r *run) outcome() outcome {
 		return wrongCause
 	}
 	return caught
+}
+
+// verdictDelay returns the time from the commit of the traced lost record until the verdict, or 0 without a loss.
+func (r *run) verdictDelay() time.Duration {
+	commit := firstTime(`(?s)records? lost.*?([\d.]+)s  \S+ OffsetCommit`, r.result.Explanation)
+	if commit == 0 {
+		return 0
+	}
+	return time.Duration(r.result.WallMillis)*time.Millisecond - commit
 }
 
 // namesPoisonInAScreen reports whether the explanation is short, and has a range of records with the poison message.

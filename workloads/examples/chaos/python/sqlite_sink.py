@@ -1,6 +1,7 @@
 """Stores each record in SQLite exactly once: the primary key discards a record that is delivered again.
 
 With --buggy it commits the offsets before the rows, so a crash loses records.
+With --careless it logs a failed insert and commits anyway, so a failing database loses records.
 """
 
 import json
@@ -18,7 +19,7 @@ def commit_offsets(consumer: Consumer) -> None:
         print("commit failed, so the batch may come again:", error, file=sys.stderr)
 
 
-def main(buggy: bool) -> None:
+def main(buggy: bool, careless: bool) -> None:
     database = sqlite3.connect(os.environ["CHAOS_DIR"] + "/shop.db", timeout=30)
     database.execute("create table if not exists orders (id integer primary key)")
     consumer = Consumer(
@@ -38,11 +39,16 @@ def main(buggy: bool) -> None:
         orders = [json.loads(message.value() or b"") for message in batch]
         if buggy:
             commit_offsets(consumer)
-        with database:
-            database.executemany("insert or ignore into orders values (:id)", orders)
+        try:
+            with database:
+                database.executemany("insert or ignore into orders values (:id)", orders)
+        except sqlite3.Error as error:
+            if not careless:
+                raise
+            print("insert failed:", error, file=sys.stderr)
         if not buggy:
             commit_offsets(consumer)
 
 
 if __name__ == "__main__":
-    main(buggy="--buggy" in sys.argv)
+    main(buggy="--buggy" in sys.argv, careless="--careless" in sys.argv)
