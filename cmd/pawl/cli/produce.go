@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -212,6 +213,10 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		return err
 	}
 	defer p.close()
+	// The live heap is small, so the collector would run every few thousand records. The ballast, whose pages are never
+	// touched, makes it wait for that much more garbage.
+	ballast := make([]byte, 48<<20)
+	defer runtime.KeepAlive(ballast)
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
 	mismatched := 0
 	filter := exportFilter{flags: f, next: func(line []byte, lineNumber int64) error {

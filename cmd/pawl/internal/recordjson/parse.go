@@ -20,7 +20,9 @@ const maxDepth = 1000
 
 // Parse returns the key, value, headers and timestamp of a line. Absent fields are null.
 func Parse(line []byte) (*kgo.Record, error) {
-	object, err := jsontext.Parse(line, maxDepth)
+	scratch := jsontext.NewScratch()
+	defer scratch.Release()
+	object, err := scratch.Parse(line, maxDepth)
 	if err != nil {
 		return nil, fmt.Errorf("want one whole JSON object on each line, as jq -c prints it: %w", err)
 	}

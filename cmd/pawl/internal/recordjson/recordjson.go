@@ -51,7 +51,8 @@ const MaxTimestamp = math.MaxInt64 / 1_000_000
 // That is an object with a pawl_record field at its top level, even if it is malformed after that field.
 func HasTag(line []byte) bool {
 	members, isObject := bytes.CutPrefix(bytes.TrimLeft(line, " \t\r\n"), []byte("{"))
-	if !isObject || !bytes.Contains(members, []byte(QuotedTag)) {
+	// The search leaves out the opening quote, because JSON has too many of those.
+	if !isObject || !bytes.Contains(members, []byte(QuotedTag[1:])) {
 		return false
 	}
 	if bytes.HasPrefix(members, []byte(QuotedTag)) { // as pawl writes it

@@ -66,3 +66,13 @@ func FuzzTagged(f *testing.F) {
 		}
 	})
 }
+
+func BenchmarkParse(b *testing.B) {
+	line := []byte(`{"pawl_record":1,"topic":"orders","partition":0,"offset":7,"timestamp":1700000000000,"key":"7","value":"{\"id\":7,\"status\":\"paid\"}"}`)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := Parse(line); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -235,6 +235,16 @@ func BenchmarkValidate(b *testing.B) {
 	}
 }
 
+func BenchmarkEncode(b *testing.B) {
+	s, json := mustParse(b, everyType), []byte(everyValue)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := s.Encode(json, ""); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
 func TestOnlyTopLevelBytesLackALength(t *testing.T) {
 	for _, c := range []struct{ schema, json, payload string }{
 		{`'bytes'`, `'abc'`, "abc"},

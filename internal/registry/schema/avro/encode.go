@@ -42,7 +42,9 @@ func (s *avroSchema) Encode(json []byte, message string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	v, err := jsontext.Parse(json, schema.MaxDepth)
+	scratch := jsontext.NewScratch()
+	defer scratch.Release()
+	v, err := scratch.Parse(json, schema.MaxDepth)
 	if err == nil {
 		err = jsontext.CheckSurrogates(json)
 	}
@@ -223,9 +225,11 @@ func (e *encoder) record(n *node, v *jsontext.Value) *mismatch {
 	if e.memory.Charge(heldBytes) != nil {
 		return &mismatch{}
 	}
-	values := make([]*jsontext.Value, len(n.fields))
-	for _, member := range v.Members {
-		if i, ok := n.index[member.Name]; ok {
+	values := append(make([]*jsontext.Value, 0, 16), make([]*jsontext.Value, len(n.fields))...) // on the stack, if few
+	for at, member := range v.Members {
+		if at < len(n.fields) && n.fields[at].name == member.Name { // the usual order
+			values[at] = member.Value
+		} else if i, ok := n.index[member.Name]; ok {
 			values[i] = member.Value
 		} else if e.defaultDepth == 0 { // in a default, which comes from the schema, unknown members are ignored
 			return mismatchf("%s has no field %.40q", n, member.Name)

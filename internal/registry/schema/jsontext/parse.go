@@ -55,17 +55,16 @@ func Check(text []byte, maxDepth int) error {
 // Parse returns the tree of a text that passes Check. A repeated member keeps its first position
 // and its last value, as in Java's Jackson.
 func Parse(text []byte, maxDepth int) (*Value, error) {
-	if err := Check(text, maxDepth); err != nil {
-		return nil, err
-	}
-	p := parser{rest: string(text)}
-	return p.value(), nil
+	return new(Scratch).Parse(text, maxDepth) // which has no room, and so allocates every node
 }
 
 // parser reads text that is known to be valid, so it skips separators like white space.
 type parser struct {
-	rest string
+	rest    string
+	scratch *Scratch
 }
+
+func (p *parser) newValue(v Value) *Value { return &p.scratch.values.clone(v)[0] }
 
 // peek returns the first byte of the next token.
 func (p *parser) peek() byte {
@@ -91,7 +90,7 @@ func (p *parser) value() *Value {
 		return p.array()
 	}
 	kind, text := p.scalar()
-	return &Value{Kind: kind, Text: text}
+	return p.newValue(Value{Kind: kind, Text: text})
 }
 
 func (p *parser) scalar() (kind Kind, text string) {
@@ -113,13 +112,13 @@ func (p *parser) scalar() (kind Kind, text string) {
 }
 
 func (p *parser) array() *Value {
-	v := &Value{Kind: Array}
+	items := make([]*Value, 0, 16) // on the stack
 	p.take(1)
 	for p.peek() != ']' {
-		v.Items = append(v.Items, p.value())
+		items = append(items, p.value())
 	}
 	p.take(1)
-	return v
+	return p.newValue(Value{Kind: Array, Items: p.scratch.items.clone(items...)})
 }
 
 // searchedMembers is the size up to which searching an object is faster than indexing it.
@@ -152,7 +151,7 @@ func (p *parser) object() *Value {
 		}
 	}
 	p.take(1)
-	return &Value{Kind: Object, Members: append([]Member(nil), members...)}
+	return p.newValue(Value{Kind: Object, Members: p.scratch.members.clone(members...)})
 }
 
 func (p *parser) string() string {

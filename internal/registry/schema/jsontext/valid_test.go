@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/big"
 	"reflect"
+	"strings"
 	"testing"
 	"unicode/utf8"
 )
@@ -14,6 +15,7 @@ func FuzzAgreesWithEncodingJSON(f *testing.F) {
 		` {"a" : [1, -0.5e+3, true, false, null, {}, []], "a":"\"\\\/\b\f\n\r\t \u00e9\ud83d\ude00\ud800\u0041"} `,
 		`{"a":1,"b":1,"c":1,"d":1,"e":1,"f":1,"g":1,"h":1,"i":1,"j":1,"k":1,"l":1,"m":1,"n":1,"o":1,"p":1,"q":1,"r":1,"a":2,"r":2}`,
 		``, `01`, `-`, `1.`, `1e`, `.5`, `[1,]`, `[1 2]`, `{"a"}`, `{"a":1,}`, `{1:1}`, `"\u12"`, `"\u+123"`, `"\x"`, "\"\n\"", `"\`, `nul`, `1 1`, "[\x00]", `[[[[[]]]]]`,
+		"[" + strings.Repeat(`{"a":[1,2]},`, 70) + "0]",
 	} {
 		f.Add([]byte(text))
 	}
@@ -38,6 +40,11 @@ func FuzzAgreesWithEncodingJSON(f *testing.F) {
 		}
 		if tree, _ := Parse(text, maxDepth); !reflect.DeepEqual(unmarshal(tree.Append(nil)), want) {
 			t.Errorf("%q: Parse returns %s", text, tree)
+		}
+		scratch := NewScratch()
+		defer scratch.Release()
+		if tree, _ := scratch.Parse(text, maxDepth); !reflect.DeepEqual(unmarshal(tree.Append(nil)), want) {
+			t.Errorf("%q: a Scratch returns %s", text, tree)
 		}
 		var compact bytes.Buffer
 		json.Compact(&compact, text)
