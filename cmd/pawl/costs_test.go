@@ -28,6 +28,9 @@ import (
 
 const fewObjects, manyObjects = 10, 1000
 
+// problemBytes leaves a health report room for the problems of a slow or nearly full machine.
+const problemBytes = 20
+
 // commandCosts has what each further object may add to a command's traffic. The commands run in this order, against a node
 // of meteredNode.populate. A word that begins with @ names a file of writeClusterFiles.
 var commandCosts = []struct {
@@ -55,14 +58,14 @@ var commandCosts = []struct {
 	{"schema describe s0", traffic{}},
 	{"cluster info", traffic{bytes: 120}},
 	{"cluster nodes", traffic{bytes: 120}},
-	{"cluster health", traffic{}},
+	{"cluster health", traffic{bytes: problemBytes}},
 	{"cluster config", traffic{}},
 	{"cluster leaders", traffic{bytes: 125}},
 	{"cluster moves", traffic{bytes: 125}},
 	{"cluster dirs --replicas", traffic{bytes: 60}},
 	{"cluster clients", traffic{}},
-	{"cluster alerts", traffic{}},
-	{"cluster alerts rules", traffic{}},
+	{"cluster alerts", traffic{bytes: problemBytes}},
+	{"cluster alerts rules", traffic{bytes: problemBytes}},
 	{"cluster scenario", traffic{bytes: 1800}},
 	{"cluster rebalance --dry-run", traffic{}},
 	{"cluster export", traffic{bytes: 1900}},
@@ -75,6 +78,9 @@ var commandCosts = []struct {
 }
 
 func TestCostsOfCommands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it creates thousands of objects")
+	}
 	t.Parallel()
 	measure := func(objects int) (costs []traffic) {
 		n := startMeteredNode(t)
@@ -82,12 +88,19 @@ func TestCostsOfCommands(t *testing.T) {
 		n.writeClusterFiles(objects)
 		for _, c := range commandCosts {
 			n.take()
-			n.ok(c.line)
+			code, out := n.run(c.line)
+			isVerdict := c.line == "cluster health" && code == cli.ExitFailure // on the machine too
+			if code != cli.ExitOK && !isVerdict {
+				t.Fatalf("pawl %s: exit %d: %.2000s", c.line, code, out)
+			}
 			var total traffic
 			for key, used := range n.take() {
 				if key != kmsg.ApiVersions { // a command probes a slow broker with these
 					total = total.plus(used)
 				}
+			}
+			if total.requests == 0 {
+				t.Fatalf("pawl %s has bypassed the meter: %.2000s", c.line, out)
 			}
 			costs = append(costs, total)
 		}

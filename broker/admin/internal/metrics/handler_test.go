@@ -165,6 +165,9 @@ func TestLagOfRecordsOlderThanTheFirstScrape(t *testing.T) {
 
 // The stopped groups lack more commits than a leader looks up for one request.
 func TestStoppedGroupsHideNoHungConsumer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it creates hundreds of groups and partitions")
+	}
 	f := start(t)
 	heartbeat := func(group string, epoch int32, topics ...string) *kmsg.ConsumerGroupHeartbeatResponse {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
