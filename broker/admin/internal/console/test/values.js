@@ -85,5 +85,5 @@ pageTest("the time labels of a chart fit", "", async (page) => {
   });
   await page.reload();
   const margin = Number(await page.locator("canvas[data-margin]").getAttribute("data-margin"));
-  assert(margin >= 0, `the last label lacks ${-margin} pixels`);
+  assert(margin >= 4, `the last label is ${margin} pixels from the edge, which leaves no room for a wider font`);
 });
