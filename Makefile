@@ -24,7 +24,7 @@ RELEASE_TAGS = v0.1.0=11fe048 v0.2.0=f139664 v0.3.0=a4a9106 v0.4.0=5a5e9b84 v0.5
 ALL_RELEASES = $(filter-out v%,$(subst =, ,$(RELEASE_TAGS)))
 LATEST_RELEASE = $(lastword $(ALL_RELEASES))
 # Those that make upgrade uses. RELEASES=all selects every release, and RELEASE=commit one.
-RELEASES ?= $(firstword $(ALL_RELEASES)) $(LATEST_RELEASE)
+RELEASES ?= $(firstword $(ALL_RELEASES)) $(lastword $(filter-out $(LATEST_RELEASE),$(ALL_RELEASES))) $(LATEST_RELEASE)
 
 # Every target but test-short, test-changed and coverage runs the tests that call longtest.Skip.
 export LONG_TESTS = 1

@@ -21,7 +21,7 @@ const tokenItems = 5
 // handleDescribeTokens lists the delegation tokens that one of req.Owners owns, has requested or may renew, or all if that
 // is null. It works in slices, on the tokens and ACLs as of the request's arrival. The client's connection adds the HMACs.
 func handleDescribeTokens(n *Node, r *Request, req *kmsg.DescribeDelegationTokenRequest) {
-	if err := delegation.CheckRequest(req, r.Principal, n.cfg.Broker, n.Image().FeatureLevel()); err != nil {
+	if err := delegation.CheckRequest(req, r.Principal, n.cfg.Broker); err != nil {
 		n.shared.Fail(r.ref(), err)
 		return
 	}

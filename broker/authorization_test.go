@@ -25,7 +25,7 @@ import (
 type securedHost struct{ *coordinatorHost }
 
 func newSecuredHost(tb testing.TB, topics ...string) securedHost {
-	h := securedHost{newCoordinatorHost(tb, simdisk.New(), metadata.NewestLevel, "transaction.state.log.num.partitions=1",
+	h := securedHost{newCoordinatorHost(tb, simdisk.New(), "transaction.state.log.num.partitions=1",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")}
 	h.want(h.call(newTopics(1, topics...)))
 	return h
@@ -391,18 +391,6 @@ func TestAlterSCRAMCredentialsValidatesEachUser(t *testing.T) {
 	h.want(h.call(req), kerr.ResourceNotFound, kerr.DuplicateResource, kerr.UnsupportedSaslMechanism, kerr.UnacceptableCredential, kerr.UnacceptableCredential)
 	if got := h.call(&kmsg.DescribeUserSCRAMCredentialsRequest{}).(*kmsg.DescribeUserSCRAMCredentialsResponse).Results; len(got) != 1 || got[0].User != "good" {
 		t.Errorf("users: %+v", got)
-	}
-}
-
-func TestSecurityRecordsNeedTheFeatureLevel(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelAvailability)}
-	for key, err := range map[kmsg.Key]error{
-		kmsg.CreateACLs: kerr.SecurityDisabled, kmsg.DeleteACLs: kerr.SecurityDisabled,
-		kmsg.AlterClientQuotas: kerr.UnsupportedVersion, kmsg.AlterUserSCRAMCredentials: kerr.UnsupportedVersion,
-	} {
-		req := key.Request()
-		h.aimAt("t", reflect.ValueOf(req).Elem())
-		h.want(h.call(req), err)
 	}
 }
 

@@ -11,9 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
 type quotaEntity = []kmsg.AlterClientQuotasRequestEntryEntity
@@ -168,6 +166,4 @@ func TestIPQuotasAreValidatedAndStored(t *testing.T) {
 	if len(got) != 1 || got[0].Values[0].Value != 5 {
 		t.Errorf("described %v", got)
 	}
-	old := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelQuorumCommit)}
-	old.want(old.setQuota(ip, key, 5), kerr.InvalidRequest)
 }

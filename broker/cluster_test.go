@@ -666,6 +666,9 @@ func TestRequestsSucceedDuringControllerShutdown(t *testing.T) {
 	w := newTestCluster(t, 3, 3)
 	w.ready()
 	c := w.controller()
+	w.until("all nodes vote", func() bool {
+		return !slices.ContainsFunc(c.node.Quorum().Members(), func(m quorum.Member) bool { return !m.Voter })
+	})
 	other := w.nodes[c.id%3+1]
 	c.node.Step(broker.Shutdown{})
 	for i := 0; !c.down || w.controller() == nil; i++ {
@@ -736,7 +739,7 @@ func TestNewClusterAdvertisesEveryAPIToAWaitingClient(t *testing.T) {
 		}
 		req := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
 		got := w.nodes[id+1].roundTrip(wire.Request{Body: req}).Body.(*kmsg.ApiVersionsResponse)
-		if want := wire.APIVersionsAt(3, metadata.NewestLevel); len(got.ApiKeys) != len(want.ApiKeys) {
+		if want := wire.APIVersions(3); len(got.ApiKeys) != len(want.ApiKeys) {
 			t.Errorf("node %d advertises %d of %d APIs", id+1, len(got.ApiKeys), len(want.ApiKeys))
 		}
 	}
@@ -744,10 +747,10 @@ func TestNewClusterAdvertisesEveryAPIToAWaitingClient(t *testing.T) {
 
 func TestPinnedNodeKeepsTheFeatureLevel(t *testing.T) {
 	const delay = 5 * time.Second
-	previous, pinned := metadata.NewestLevel-1, metadata.NodeID(3)
+	previous, pinned := metadata.FloorLevel, []metadata.NodeID{1, 2, 3}
 	w := newTestCluster(t, 3, 3, func(cfg *broker.Config) {
 		cfg.UpgradeDelay = delay
-		if cfg.ID == pinned {
+		if slices.Contains(pinned, cfg.ID) {
 			var err error
 			if cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: metadata.PinConfig, Value: fmt.Sprint(previous)}}); err != nil {
 				t.Fatal(err)
@@ -756,14 +759,20 @@ func TestPinnedNodeKeepsTheFeatureLevel(t *testing.T) {
 	})
 	w.ready()
 	level := func() metadata.FeatureLevel { return w.nodes[1].node.Image().FeatureLevel() }
+	unpin := func(id metadata.NodeID) {
+		pinned = pinned[1:]
+		w.nodes[id].kill()
+		w.nodes[id].start()
+		w.ready()
+	}
+	unpin(1)
+	unpin(2)
 	end := w.now.Add(3 * delay)
 	w.until("the delay has passed", func() bool { return w.now > end })
 	if level() != previous {
 		t.Fatalf("the level is %d beside a pin at %d", level(), previous)
 	}
-	pinned = metadata.NoNode
-	w.nodes[3].kill()
-	w.nodes[3].start()
+	unpin(3)
 	w.until("the level rises", func() bool { return level() == metadata.NewestLevel })
 }
 

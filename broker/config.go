@@ -80,12 +80,13 @@ type Config struct {
 	// SnapshotEntries is the number of metadata log entries between snapshots.
 	SnapshotEntries uint64
 	// MaxLevel is the highest feature level that this node supports. Zero means
-	// metadata.NewestLevel.
+	// metadata.NewestLevel. With one below metadata.FloorLevel, the simulator writes metadata that needs a migration.
 	MaxLevel metadata.FeatureLevel
-	// BootstrapLevel is the level at which a new cluster starts if all its nodes
-	// support it. It should be the same on all voters. Zero means
-	// metadata.NewestLevel.
+	// BootstrapLevel is the highest level that this node, as the active controller, gives a new or migrated cluster.
+	// Zero means metadata.NewestLevel.
 	BootstrapLevel metadata.FeatureLevel
+	// Upgrade allows this node to migrate a cluster of several nodes whose level is below metadata.FloorLevel.
+	Upgrade bool `json:",omitempty"`
 	// UpgradeDelay is how long all nodes must have supported a higher level before this node, as the active
 	// controller, raises it. Zero means a day.
 	UpgradeDelay time.Duration `json:",omitempty"`
@@ -140,8 +141,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("slices of %d items, want at least 0", c.SliceItems)
 	case c.MaxLevel < 0 || c.MaxLevel > metadata.NewestLevel:
 		return fmt.Errorf("highest feature level %d, want 0 to %d", c.MaxLevel, metadata.NewestLevel)
-	case c.BootstrapLevel < 0 || c.BootstrapLevel > metadata.NewestLevel:
-		return fmt.Errorf("bootstrap feature level %d, want 0 to %d", c.BootstrapLevel, metadata.NewestLevel)
+	case c.BootstrapLevel != 0 && (c.BootstrapLevel < metadata.FloorLevel || c.BootstrapLevel > metadata.NewestLevel):
+		return fmt.Errorf("bootstrap feature level %d, want %d to %d", c.BootstrapLevel, metadata.FloorLevel, metadata.NewestLevel)
 	case c.MaxProducerEpoch < 0 || c.MaxProducerEpoch > transaction.MaxEpoch:
 		return fmt.Errorf("maximum producer epoch %d, want 0 to %d", c.MaxProducerEpoch, transaction.MaxEpoch)
 	case c.Membership.Lease > controller.LongestLease:
@@ -214,7 +215,7 @@ func (c Config) controllerConfig() office.Config {
 		Controllers:  c.Controllers,
 		VoterTimeout: 5 * time.Second, PlanSliceSteps: max(c.PlanSliceSteps, 0),
 		MaxLevel: c.maxLevel(), BootstrapLevel: c.BootstrapLevel, BootstrapUsers: c.BootstrapUsers,
-		UpgradeDelay: cmp.Or(c.UpgradeDelay, 24*time.Hour),
+		Upgrade: c.Upgrade, UpgradeDelay: cmp.Or(c.UpgradeDelay, 24*time.Hour),
 	}
 	cfg.Controller.Node = c.ID
 	cfg.Controller.ClusterID = c.ClusterID

@@ -43,7 +43,7 @@ type coordinatorHost struct {
 
 // newCoordinatorHost starts a node with a topic "t" of 100 partitions and a group
 // coordinator. Each setting is "name=value".
-func newCoordinatorHost(tb testing.TB, fs vfs.FS, level metadata.FeatureLevel, settings ...string) *coordinatorHost {
+func newCoordinatorHost(tb testing.TB, fs vfs.FS, settings ...string) *coordinatorHost {
 	h := &coordinatorHost{tb: tb, fs: fs, cfg: broker.DefaultConfig(1, "test"), replies: map[uint64]wire.Body{}}
 	configs := []metadata.Config{{Name: "offsets.topic.num.partitions", Value: "1"}}
 	for _, s := range settings {
@@ -54,7 +54,6 @@ func newCoordinatorHost(tb testing.TB, fs vfs.FS, level metadata.FeatureLevel, s
 	if h.cfg.Broker, err = metadata.NewBrokerConfig(configs); err != nil {
 		tb.Fatal(err)
 	}
-	h.cfg.BootstrapLevel = level
 	h.start()
 	tb.Cleanup(h.stop)
 	h.call(&kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 1000, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 100, ReplicationFactor: 1}}})

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/group"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
@@ -55,7 +54,7 @@ func (h *coordinatorHost) loadedBytes() (n int64) {
 // newDeletedGroupHost returns a node whose log of offsets is due for compaction. It begins
 // with the offsets of group "deleted" and ends with their tombstones and one more commit, which lets them expire.
 func newDeletedGroupHost(t *testing.T, loadBytes int) *coordinatorHost {
-	h := newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, "log.cleaner.delete.retention.ms=1000", fmt.Sprint("offsets.load.buffer.size=", loadBytes))
+	h := newCoordinatorHost(t, simdisk.New(), "log.cleaner.delete.retention.ms=1000", fmt.Sprint("offsets.load.buffer.size=", loadBytes))
 	h.commit(7, "deleted", "idle")
 	for offset := range int64(60) {
 		h.commit(offset, "busy")
@@ -95,7 +94,7 @@ func TestCoordinatorRestartsLoadThatMissedTombstones(t *testing.T) {
 }
 
 func TestNoShardBecomesActiveWhileTheStoreCloses(t *testing.T) {
-	h := newCoordinatorHost(t, simdisk.New(), metadata.LevelCleanup)
+	h := newCoordinatorHost(t, simdisk.New())
 	h.commit(7, "g")
 	h.pauseLoads = true
 	h.restart()
@@ -108,24 +107,22 @@ func TestNoShardBecomesActiveWhileTheStoreCloses(t *testing.T) {
 	h.node.GroupShards(func(log storage.LogID, _ record.LeaderEpoch, _ *group.Shard) { t.Errorf("%v is active", log) })
 }
 
-func TestOffsetRetentionSurvivesLoadsOnceUpgraded(t *testing.T) {
-	for level, want := range map[metadata.FeatureLevel]int64{metadata.LevelBase: 7, metadata.LevelCleanup: -1} {
-		h := newCoordinatorHost(t, simdisk.New(), level, "offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000")
-		h.commit(7, "g")
-		h.advance(40 * time.Second)
-		join := kmsg.NewConsumerGroupHeartbeatRequest()
-		join.Version, join.Group, join.MemberID = 1, "g", "m"
-		leave := join
-		join.RebalanceTimeoutMillis, join.SubscribedTopicNames, join.Topics = 1000, []string{"t"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		leave.MemberEpoch = -1
-		h.call(&join)
-		h.call(&leave)
-		h.advance(40 * time.Second)
-		h.restart()
-		h.wantOffset("g", 7)
-		h.advance(40 * time.Second)
-		h.wantOffset("g", want)
-	}
+func TestOffsetRetentionSurvivesLoads(t *testing.T) {
+	h := newCoordinatorHost(t, simdisk.New(), "offsets.retention.minutes=1", "offsets.retention.check.interval.ms=1000")
+	h.commit(7, "g")
+	h.advance(40 * time.Second)
+	join := kmsg.NewConsumerGroupHeartbeatRequest()
+	join.Version, join.Group, join.MemberID = 1, "g", "m"
+	leave := join
+	join.RebalanceTimeoutMillis, join.SubscribedTopicNames, join.Topics = 1000, []string{"t"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	leave.MemberEpoch = -1
+	h.call(&join)
+	h.call(&leave)
+	h.advance(40 * time.Second)
+	h.restart()
+	h.wantOffset("g", 7)
+	h.advance(40 * time.Second)
+	h.wantOffset("g", -1)
 }
 
 // BenchmarkCoordinatorLoad measures how load time grows with history, on real files with
@@ -139,7 +136,7 @@ func BenchmarkCoordinatorLoad(b *testing.B) {
 	}
 	const restarts = 6
 	measure := func(rounds int) (total time.Duration, bytes int64) {
-		h, offset := newCoordinatorHost(b, vfs.OS(b.TempDir()), metadata.NewestLevel), int64(0)
+		h, offset := newCoordinatorHost(b, vfs.OS(b.TempDir())), int64(0)
 		defer h.stop()
 		run := func(rounds int) {
 			for range rounds {

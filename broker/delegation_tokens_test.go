@@ -12,12 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
-func newTokenHost(t *testing.T, level metadata.FeatureLevel, settings ...string) securedHost {
-	return securedHost{newCoordinatorHost(t, simdisk.New(), level, append([]string{
+func newTokenHost(t *testing.T, settings ...string) securedHost {
+	return securedHost{newCoordinatorHost(t, simdisk.New(), append([]string{
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS;User:root",
 		"delegation.token.secret.key=key", "delegation.token.expiry.time.ms=10000", "delegation.token.max.lifetime.ms=15000",
 	}, settings...)...)}
@@ -48,18 +47,17 @@ func expireToken(id string, millis int64) kmsg.Request {
 	return &kmsg.ExpireDelegationTokenRequest{Version: 2, HMAC: []byte(id), ExpiryPeriodMillis: millis}
 }
 
-func TestTokensNeedAKeyALevelAndALogin(t *testing.T) {
-	keyless, old := newSecuredHost(t), newTokenHost(t, metadata.LevelDelegation-1)
-	h := newTokenHost(t, metadata.NewestLevel)
+func TestTokensNeedAKeyAndALogin(t *testing.T) {
+	keyless := newSecuredHost(t)
+	h := newTokenHost(t)
 	for _, req := range []kmsg.Request{tokenFor(""), renewToken("", 1), expireToken("", 1), &kmsg.DescribeDelegationTokenRequest{Version: 3}} {
 		h.want(keyless.as("alice", req), kerr.DelegationTokenAuthDisabled)
-		h.want(old.as("alice", req), kerr.UnsupportedVersion)
 		h.want(h.call(req), kerr.DelegationTokenRequestNotAllowed)
 	}
 }
 
 func TestTokenPrincipalsAreValidated(t *testing.T) {
-	h := newTokenHost(t, metadata.NewestLevel)
+	h := newTokenHost(t)
 	h.want(h.as("root", tokenFor("Node:internal")), kerr.InvalidPrincipalType)
 	h.want(h.as("root", tokenFor("", "Group:a")), kerr.InvalidPrincipalType)
 	h.want(h.as("root", tokenFor("", slices.Repeat([]string{"User:a"}, 17)...)), kerr.InvalidRequest)
@@ -67,7 +65,7 @@ func TestTokenPrincipalsAreValidated(t *testing.T) {
 }
 
 func TestTokenLifetime(t *testing.T) {
-	h := newTokenHost(t, metadata.NewestLevel, "delegation.token.expiry.check.interval.ms=60000")
+	h := newTokenHost(t, "delegation.token.expiry.check.interval.ms=60000")
 	id := h.createToken("alice", tokenFor(""))
 	wantLife := func(what string, millis int64) {
 		t.Helper()
@@ -95,7 +93,7 @@ func TestTokenLifetime(t *testing.T) {
 }
 
 func TestTokenPermissions(t *testing.T) {
-	h := newTokenHost(t, metadata.NewestLevel)
+	h := newTokenHost(t)
 	h.allow("scheduler create-tokens user User:alice", "auditor describe-tokens user User:alice")
 	h.want(h.as("scheduler", tokenFor("User:bob")), kerr.DelegationTokenAuthorizationFailed)
 	id := h.createToken("scheduler", tokenFor("User:alice", "User:yarn"))

@@ -148,18 +148,9 @@ func (n *Node) beginCheckpoints() {
 	for _, d := range n.dirs.All {
 		if d.CheckpointDue() {
 			n.working("checkpoint")
-			d.BeginCheckpoint(n.Image().FeatureLevel(), n.moment())
+			d.BeginCheckpoint(n.moment())
 			n.working("")
 		}
-	}
-}
-
-// observeFeatureLevel passes the cluster's feature level to the directories, which write a checkpoint when it
-// rises.
-func (n *Node) observeFeatureLevel() {
-	n.observedLevel = n.Image().FeatureLevel()
-	for _, d := range n.dirs.All {
-		d.ObserveLevel(n.observedLevel)
 	}
 }
 

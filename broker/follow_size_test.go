@@ -303,11 +303,12 @@ func TestAnUpgradeMovesNoDataUnasked(t *testing.T) {
 	raiseToSafeDefaults(w)
 	expectReplication(w, "old", 1, 1)
 	expectReplication(w, "t", 3, 2)
-	expectReplication(w, "new", 3, 2)
+	expectReplication(w, "new", 2, 1)
 	mustBalance(w, wire.BalanceRequest{Action: wire.BalanceAuto, DryRun: true})
 	expectReplication(w, "old", 1, 1)
 	mustBalance(w, wire.BalanceRequest{Action: wire.BalanceAuto})
 	expectReplication(w, "old", 3, 2)
+	expectReplication(w, "new", 3, 2)
 	stopNodes(w, 2, 3)
 	expectRejectedWrite(w, "t")
 }
@@ -346,7 +347,7 @@ func TestAMinISRThatAnUpgradeRemovesFromTheFilesStays(t *testing.T) {
 	expectReplication(w, "pair", 2, 1)
 }
 
-// A node serves before the last one has registered, and so before the cluster has its feature level.
+// A node serves before the last one has registered.
 func TestATopicOfAStartingClusterIsReplicatedAtOnce(t *testing.T) {
 	w := newTestCluster(t, 3, 3, onlySetting(0))
 	w.until("one broker serves", func() bool {

@@ -70,7 +70,7 @@ func (n *Node) forward(r *Request) {
 	}
 	// This node must have the key too, since it verifies and adds the HMAC.
 	if delegation.IsRequest(r.Body) {
-		if err := delegation.CheckRequest(r.Body, r.Principal, n.cfg.Broker, n.Image().FeatureLevel()); err != nil {
+		if err := delegation.CheckRequest(r.Body, r.Principal, n.cfg.Broker); err != nil {
 			n.reply(r.Caller, delegation.ErrorResponse(r.Body, r.Principal, err))
 			return
 		}

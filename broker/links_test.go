@@ -14,7 +14,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
-	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -311,10 +310,6 @@ func TestCheckpointIsComparedAndSet(t *testing.T) {
 }
 
 func TestInvalidLinkChangesNothing(t *testing.T) {
-	old := linkHost{securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelLinks-1)}}
-	old.change(createLink, kerr.UnsupportedVersion)
-	old.byUser(callRequest(linkwire.Call{}), kerr.UnsupportedVersion)
-
 	h := newLinkHost(t)
 	before := h.node.Image().Hash()
 	h.change(createLink, kerr.DuplicateResource)
@@ -381,7 +376,6 @@ func TestFormerLeaderOfAMirrorWithGapsKeepsItsLog(t *testing.T) {
 	w := newTestCluster(t, 3, 3)
 	w.ready()
 	first := w.nodes[1]
-	w.until("links are enabled", func() bool { return first.node.Image().FeatureLevel() >= metadata.LevelLinks })
 	created, _ := linkwire.ChangedOf(first.roundTrip(wire.Request{Body: createLink.Request()}).Body.(*kmsg.AlterPartitionAssignmentsResponse))
 	create := newTopics(1, "m")
 	create.Topics[0].ReplicationFactor = 3

@@ -31,9 +31,6 @@ func (n *Node) wakeMembership(now clock.Instant) {
 		c.controller.Resign(now, &c.controllerOut)
 	}
 	c.membership.Wake(now, &c.membershipOut)
-	if n.phase == serving { // ApiVersions may have waited for the first feature level
-		n.retryDeferredRequests()
-	}
 	if tick := n.Quorum().NextWake(); tick > now {
 		n.cluster.membership.AlignHeartbeat(tick, n.cfg.Quorum.Tick)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -64,7 +65,7 @@ func (n *Node) flushController() bool {
 
 	n.publishMetadata(now)
 	if len(out.Deltas) > 0 {
-		if err := n.checkAuthorizer(); err != nil {
+		if err := cmp.Or(n.checkMigrated(), n.checkAuthorizer()); err != nil {
 			c.membershipOut.Joined = false // so that it opens no partition
 			n.stop(err)
 			return true
@@ -78,6 +79,14 @@ func (n *Node) flushController() bool {
 		n.call(controllerID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
 	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+}
+
+// checkMigrated returns an error if a controller of a release below the floor has accepted this node's registration.
+func (n *Node) checkMigrated() error {
+	if c := &n.cluster; c.membership.Joined() && c.controller.IsBelowFloor(c.image()) {
+		return fmt.Errorf("the active controller runs an older release, so %w", metadata.MigrationError(c.image().StoredLevel()))
+	}
+	return nil
 }
 
 // stopIfQuorumUnusable begins to stop the node if it cannot continue in its metadata quorum, and reports whether

@@ -93,8 +93,6 @@ type Node struct {
 	// produce holds a Produce request during its Step, which saves an allocation, and is zero between Steps. Other
 	// requests are allocated, because their handlers may keep them.
 	produce Request
-	// observedLevel caches a feature level that the cluster has reached. The image may already have a higher one.
-	observedLevel metadata.FeatureLevel
 
 	// components has the hooks of each component, by its id in component.go.
 	components [numComponents]wiring.Hooks
@@ -394,7 +392,7 @@ func (n *Node) maybeClose() {
 	for _, d := range n.dirs.All {
 		if d.Online() {
 			n.pendingDirs = append(n.pendingDirs, d.Index)
-			d.Close(n.Image().FeatureLevel(), n.moment())
+			d.Close(n.moment())
 		}
 	}
 }

@@ -313,34 +313,15 @@ func TestThrottlesExemptAFollowerThatCommitsWaitFor(t *testing.T) {
 }
 
 func TestFewerReplicasAwaitAVerificationThatEnds(t *testing.T) {
-	for name, disturb := range map[string]func(w *testCluster, lower func()){
-		"the verifier restarts": func(w *testCluster, lower func()) {
-			raiseLevel(w)
-			lower()
-			w.nodes[1].kill()
-			w.nodes[1].start()
-		},
-		"the level rises meanwhile": func(w *testCluster, lower func()) {
-			lower() // the lease of node 3 delays its end
-			raiseLevel(w)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := withEmptyNode(t, 1, func(cfg *broker.Config) { cfg.BootstrapLevel = metadata.LevelGuards - 1 })
-			configure(w, "", "pawl.rebalance.rate=200")
-			disturb(w, func() { tieredCluster{testCluster: w}.reassign(1, 2) })
-			w.until("the plan names the verification", func() bool {
-				w.until("there is a controller", func() bool { return w.controller() != nil })
-				plan := mustBalance(w, wire.BalanceRequest{Action: wire.BalanceStatus, Manual: true})
-				return strings.Contains(fmt.Sprint(plan.Moves), "verification of the log on node 1")
-			})
-			awaitPlacement(w, [4]int{1, 1, 0, 0})
-		})
-	}
-}
-
-func raiseLevel(w *testCluster) {
-	w.controller().roundTrip(wire.Request{Body: &kmsg.UpdateFeaturesRequest{TimeoutMillis: 1000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
-		{Feature: metadata.FeatureName, MaxVersionLevel: int16(metadata.LevelGuards), UpgradeType: 1},
-	}}})
+	w := withEmptyNode(t, 1)
+	configure(w, "", "pawl.rebalance.rate=200")
+	tieredCluster{testCluster: w}.reassign(1, 2)
+	w.nodes[1].kill() // the verifier
+	w.nodes[1].start()
+	w.until("the plan names the verification", func() bool {
+		w.until("there is a controller", func() bool { return w.controller() != nil })
+		plan := mustBalance(w, wire.BalanceRequest{Action: wire.BalanceStatus, Manual: true})
+		return strings.Contains(fmt.Sprint(plan.Moves), "verification of the log on node 1")
+	})
+	awaitPlacement(w, [4]int{1, 1, 0, 0})
 }

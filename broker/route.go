@@ -10,7 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
@@ -24,7 +23,7 @@ func registerHandler[R kmsg.Request](h func(*Node, *Request, R)) {
 	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
 }
 
-// handleRequest dispatches a request if the node's phase and the cluster's feature level allow it. An API with
+// handleRequest dispatches a request if the node's phase allows it. An API with
 // AnyPhase set is also served while the node starts and stops.
 func (n *Node) handleRequest(r *Request) {
 	a := api.Lookup(r.Body.Key())
@@ -39,19 +38,6 @@ func (n *Node) handleRequest(r *Request) {
 		// Another node's request is rejected during recovery, and every request once the node is stopping.
 		if n.phase == recovering || n.phase >= stopping {
 			n.reject(r)
-			return
-		}
-	}
-	if fromClient && n.observedLevel < metadata.NewestLevel {
-		level := n.Image().FeatureLevel()
-		// A version that needs a higher feature level than the cluster has is rejected, like any other version
-		// that was not advertised.
-		if a.IsGated(r.Body.GetVersion(), level) {
-			n.reject(r)
-			return
-		}
-		if level < a.Level {
-			n.reply(r.Caller, wire.ErrorResponse(r.Body, belowLevelError(a)))
 			return
 		}
 	}
@@ -70,11 +56,6 @@ func (n *Node) handleRequest(r *Request) {
 		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
 		n.reject(r)
 	}
-}
-
-// belowLevelError is the error of an API that the cluster's feature level does not enable yet.
-func belowLevelError(a *api.API) error {
-	return fmt.Errorf("%w: %s needs %s %d; run pawl cluster upgrade", wire.ErrUnsupportedVersion, a.Key.Name(), metadata.FeatureName, a.Level)
 }
 
 // dispatch passes a request to a component. It reports false if there is no handler.

@@ -6,14 +6,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
 // Without a handler the node closes the connection, and the call gets no response.
 func TestEveryAPIHasAHandler(t *testing.T) {
-	h := newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)
+	h := newCoordinatorHost(t, simdisk.New())
 	for a := range api.All() {
 		if a.Route == api.Connection || a.Peer != nil && a.Peer.OneWay {
 			continue // no response from the node; every cluster test depends on these

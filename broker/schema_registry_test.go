@@ -54,7 +54,7 @@ func registerType(c *registry.Client, name string) (schema.ID, error) {
 }
 
 func TestSchemaTopicIsCreatedByTheFirstWrite(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	h := securedHost{newCoordinatorHost(t, simdisk.New())}
 	if _, err := h.registry().ByID(t.Context(), 1); !errors.Is(err, schema.ErrNotFound) {
 		t.Errorf("got %v", err)
 	}
@@ -98,7 +98,7 @@ func TestOnlyAResetDeletesTheSchemaTopic(t *testing.T) {
 }
 
 func TestSchemaIDsSkipAheadOnceForEachUncleanElection(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	h := securedHost{newCoordinatorHost(t, simdisk.New())}
 	elect := &kmsg.ElectLeadersRequest{Version: 2, ElectionType: 1, TimeoutMillis: 1000,
 		Topics: []kmsg.ElectLeadersRequestTopic{{Topic: metadata.Schemas, Partitions: []int32{0}}}}
 	wire.SetTag(&elect.UnknownTags, wire.TagReplica, 1)
@@ -123,7 +123,7 @@ func TestSchemaIDsSkipAheadOnceForEachUncleanElection(t *testing.T) {
 }
 
 func TestSchemaIDsSkipAheadOnceForEachCopy(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	h := securedHost{newCoordinatorHost(t, simdisk.New())}
 	var last schema.ID
 	for _, step := range []struct {
 		name   string
@@ -141,23 +141,6 @@ func TestSchemaIDsSkipAheadOnceForEachCopy(t *testing.T) {
 			t.Errorf("%+v: got id %d after %d", step, id, last)
 		}
 		last = id
-	}
-}
-
-func TestSchemaRegistryNeedsItsFeatureLevel(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelSchemas-1)}
-	if _, err := registerType(h.registry(), "int"); !errors.Is(err, registry.ErrFeatureLevel) || !strings.Contains(err.Error(), fmt.Sprint(metadata.LevelSchemas)) {
-		t.Fatalf("got %v", err)
-	}
-	upgrade := &kmsg.UpdateFeaturesRequest{Version: 2, TimeoutMillis: 1000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
-		{Feature: metadata.FeatureName, MaxVersionLevel: int16(metadata.LevelSchemas), UpgradeType: 1},
-	}}
-	h.want(h.call(newTopics(1, metadata.Schemas)))
-	h.want(h.call(upgrade), kerr.InvalidUpdateVersion)
-	h.want(h.call(&kmsg.DeleteTopicsRequest{Version: 5, TimeoutMillis: 1000, TopicNames: []string{metadata.Schemas}}))
-	h.want(h.call(upgrade))
-	if _, err := registerType(h.registry(), "int"); err != nil {
-		t.Errorf("after the upgrade: %v", err)
 	}
 }
 
@@ -218,7 +201,7 @@ func BenchmarkSchemaLoad(b *testing.B) {
 		// 7919 is prime, so the ids are a permutation.
 		s.Versions = append(s.Versions, registrywire.Version{Subject: fmt.Sprintf("topic-%06d-value", i), Version: 1, ID: schema.ID(i*7919%count + 1)})
 	}
-	h := newCoordinatorHost(b, vfs.OS(b.TempDir()), metadata.NewestLevel)
+	h := newCoordinatorHost(b, vfs.OS(b.TempDir()))
 	if err := h.registry().Restore(b.Context(), s, false); err != nil {
 		b.Fatal(err)
 	}

@@ -218,7 +218,7 @@ func TestSchemaValidationKeepsPipelinedBatchesInOrder(t *testing.T) {
 }
 
 func TestSchemaValidationSettingsAreChecked(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)}
+	h := securedHost{newCoordinatorHost(t, simdisk.New())}
 	const strategy = "confluent.value.subject.name.strategy=io.confluent.kafka.serializers.subject."
 	h.want(h.call(topicWith("a", validateValues, strategy+"TopicNameStrategy")))
 	h.want(h.call(topicWith("b", strategy+"RecordNameStrategy")), kerr.InvalidConfig)
@@ -227,9 +227,6 @@ func TestSchemaValidationSettingsAreChecked(t *testing.T) {
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: metadata.ConsumerOffsets,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "confluent.value.schema.validation", Value: new("true")}},
 	}}}), kerr.InvalidConfig)
-
-	old := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelSchemas-1)}
-	old.want(old.call(topicWith("a", validateValues)), kerr.InvalidConfig)
 }
 
 func TestSchemaValidationOnThreeNodes(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -50,7 +49,7 @@ func (h *coordinatorHost) storedSharePartitions() (count int) {
 
 func TestShareGroupStateSurvivesARestart(t *testing.T) {
 	const group = "a:b"
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, "share.coordinator.state.topic.num.partitions=3")}
+	h := securedHost{newCoordinatorHost(t, simdisk.New(), "share.coordinator.state.topic.num.partitions=3")}
 	h.want(h.call(findShareCoordinator(6, group)), kerr.InvalidRequest)
 	if _, created := h.node.Image().Topic(sharestate.Topic); created {
 		t.Error("a malformed key has created the state topic")
@@ -80,15 +79,6 @@ func TestShareGroupStateSurvivesARestart(t *testing.T) {
 	if n := h.storedSharePartitions(); n != 0 {
 		t.Errorf("%d share partitions remain", n)
 	}
-}
-
-func TestShareGroupsNeedTheirFeatureLevel(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelQueues-1)}
-	key := sharestate.Key{Group: "g", TopicID: h.topicID("t")}
-	h.want(h.call(joinShareGroup("g", "t")), kerr.UnsupportedVersion)
-	h.want(h.call(alterShareOffsets("g", "t")), kerr.UnsupportedVersion)
-	h.want(h.call(findShareCoordinator(6, key.String())), kerr.InvalidRequest)
-	h.want(h.call(sharestate.CreateRequest([]sharestate.Key{key}, 1, func(sharestate.Key) record.Offset { return -1 })), kerr.NotCoordinator)
 }
 
 func TestShareGroupAuthorization(t *testing.T) {

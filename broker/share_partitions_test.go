@@ -46,7 +46,7 @@ type queueHost struct {
 
 func newQueueHost(t *testing.T, brokerSettings ...string) *queueHost {
 	settings := append([]string{"share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1"}, brokerSettings...)
-	h := &queueHost{securedHost: securedHost{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, settings...)}, lastConn: 100}
+	h := &queueHost{securedHost: securedHost{newCoordinatorHost(t, simdisk.New(), settings...)}, lastConn: 100}
 	h.call(createShareStateTopic(h.topicID("t")))
 	h.advance(time.Second)
 	h.want(h.call(initializeShareState(h.topicID("t"), 1, -1)))

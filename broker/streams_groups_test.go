@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 )
 
@@ -64,12 +63,7 @@ func TestStreamsStatusSaysWhyATopicWasNotCreated(t *testing.T) {
 }
 
 func TestStreamsGroupsCanBeUnavailable(t *testing.T) {
-	for _, host := range []*coordinatorHost{
-		newCoordinatorHost(t, simdisk.New(), metadata.LevelQueues-1),
-		newCoordinatorHost(t, simdisk.New(), metadata.LevelQueues, "group.coordinator.rebalance.protocols=classic,consumer"),
-	} {
-		h := securedHost{host}
-		h.want(h.call(streamsJoin()), kerr.UnsupportedVersion)
-		h.want(h.call(&kmsg.StreamsGroupDescribeRequest{Groups: []string{"app"}}), kerr.UnsupportedVersion)
-	}
+	h := securedHost{newCoordinatorHost(t, simdisk.New(), "group.coordinator.rebalance.protocols=classic,consumer")}
+	h.want(h.call(streamsJoin()), kerr.UnsupportedVersion)
+	h.want(h.call(&kmsg.StreamsGroupDescribeRequest{Groups: []string{"app"}}), kerr.UnsupportedVersion)
 }

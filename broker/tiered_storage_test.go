@@ -460,13 +460,9 @@ func TestQuotasPaceUploadsAndRemoteReads(t *testing.T) {
 	}
 }
 
-func TestTieringNeedsAStoreAndItsFeatureLevel(t *testing.T) {
-	for _, h := range []securedHost{
-		{newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel)},
-		{newCoordinatorHost(t, simdisk.New(), metadata.LevelObjectStorage-1, "remote.log.storage.system.enable=true", "pawl.remote.url=file:///unused")},
-	} {
-		h.want(h.call(setConfigs(kmsg.ConfigResourceTypeTopic, "t", "remote.storage.enable=true")), kerr.InvalidConfig)
-	}
+func TestTieringNeedsAStore(t *testing.T) {
+	h := securedHost{newCoordinatorHost(t, simdisk.New())}
+	h.want(h.call(setConfigs(kmsg.ConfigResourceTypeTopic, "t", "remote.storage.enable=true")), kerr.InvalidConfig)
 }
 
 // A node that restarts with another store, as when its directory is not mounted, must keep its records on disk.

@@ -29,7 +29,7 @@ type txnProducer struct {
 
 func newTxnHost(t *testing.T, settings ...string) *coordinatorHost {
 	settings = append(settings, "transaction.state.log.num.partitions=2", "group.initial.rebalance.delay.ms=0")
-	h := newCoordinatorHost(t, simdisk.New(), metadata.NewestLevel, settings...)
+	h := newCoordinatorHost(t, simdisk.New(), settings...)
 	h.call(&kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "x", CoordinatorType: 1})
 	return h
 }
@@ -261,23 +261,4 @@ func TestAdministratorAbortsHangingTransaction(t *testing.T) {
 	}
 	h.wantStable(2, nil)
 	h.wantOffset("g", -1)
-}
-
-func TestTransactionsNeedTheFeatureLevel(t *testing.T) {
-	for level, want := range map[metadata.FeatureLevel]error{metadata.LevelCleanup: kerr.UnsupportedVersion, metadata.LevelTransactions: nil} {
-		h := newCoordinatorHost(t, simdisk.New(), level)
-		h.wantCode(h.call(&kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "x", CoordinatorType: 1}).(*kmsg.FindCoordinatorResponse).ErrorCode, want)
-		features := h.call(&kmsg.ApiVersionsRequest{Version: 3}).(*kmsg.ApiVersionsResponse).FinalizedFeatures
-		_, created := h.node.Image().Topic(metadata.TransactionState)
-		if finalized := features[len(features)-1].Name == "transaction.version"; finalized != (want == nil) || created != finalized {
-			t.Errorf("level %d: features %v, topic created: %t", level, features, created)
-		}
-	}
-}
-
-// Another broker may name this one as the coordinator before it has learned of the upgrade.
-func TestInitProducerIDIsRetriableBelowTheFeatureLevel(t *testing.T) {
-	h := newCoordinatorHost(t, simdisk.New(), metadata.LevelCleanup)
-	req := &kmsg.InitProducerIDRequest{Version: 2, TransactionalID: kmsg.StringPtr("x"), TransactionTimeoutMillis: 1000}
-	h.wantCode(h.call(req).(*kmsg.InitProducerIDResponse).ErrorCode, kerr.NotCoordinator)
 }

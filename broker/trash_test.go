@@ -250,7 +250,7 @@ func TestTrashHoldsALoweredRetention(t *testing.T) {
 
 func TestTrashGivesWayBeforeTheDiskFills(t *testing.T) {
 	disk := simdisk.New()
-	h := securedHost{newCoordinatorHost(t, vfs.NewCache(disk, 100), metadata.NewestLevel, "pawl.trash.retention.ms=86400000", "pawl.disk.reserve.bytes=1000000")}
+	h := securedHost{newCoordinatorHost(t, vfs.NewCache(disk, 100), "pawl.trash.retention.ms=86400000", "pawl.disk.reserve.bytes=1000000")}
 	h.want(h.call(newTopics(1, "older", "newer")))
 	produce := func(topic string, batches int) {
 		for range batches {
@@ -279,7 +279,7 @@ func TestTrashGivesWayBeforeTheDiskFills(t *testing.T) {
 func TestTieredTopicGivesUpOnlyLocalCopies(t *testing.T) {
 	for _, deleted := range []bool{true, false} {
 		disk := simdisk.New()
-		h := tieredHost{&queueHost{securedHost: securedHost{newCoordinatorHost(t, vfs.NewCache(disk, 100), metadata.NewestLevel,
+		h := tieredHost{&queueHost{securedHost: securedHost{newCoordinatorHost(t, vfs.NewCache(disk, 100),
 			"pawl.trash.retention.ms=86400000", "pawl.disk.reserve.bytes=1000000", "remote.log.storage.system.enable=true", "pawl.remote.url=file:///unused")}}}
 		h.configureTopic("t", "remote.storage.enable=true", "segment.bytes=1000000")
 		for range 25 {
@@ -321,15 +321,4 @@ func TestUndeleteReplacesAnAutoCreatedTopic(t *testing.T) {
 		t.Errorf("the name belongs to %s, want %s", back.ID, original.ID)
 	}
 	h.wantTrash(metadata.TrashName("t", substitute.ID))
-}
-
-func TestTrashIsOffBelowItsFeatureLevel(t *testing.T) {
-	h := securedHost{newCoordinatorHost(t, simdisk.New(), metadata.LevelSafeguards-1, trashForAMinute)}
-	h.want(h.call(setConfigs(kmsg.ConfigResourceTypeTopic, "t", "retention.ms=1")))
-	id := h.topicID("t")
-	resp := h.call(deleteTopicRequest("t")).(*kmsg.DeleteTopicsResponse)
-	notice, _ := wire.GetTagBytes(&resp.Topics[0].UnknownTags, wire.TagTrashNotice)
-	if !h.node.Image().Deleted(id) || !strings.Contains(string(notice), "the trash is off") {
-		t.Errorf("deleted: %v, with the notice %q", h.node.Image().Deleted(id), notice)
-	}
 }

@@ -217,7 +217,6 @@ func (a *awaitedJournal) restore(cfg Config) (salvageDir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	m.upgraded = m.upgraded || former.upgraded
 	if a.isAwaitedBy(MissingLogs()) {
 		m.hasMissingLogsMark = former.hasMissingLogsMark
 	}

@@ -77,15 +77,12 @@ type pendingCheckpoint struct {
 	finished    []*reusedFile   // their stale tails and markers are to be removed
 }
 
-// CheckpointOptions enable the parts of a checkpoint that older releases do not know. The zero value enables none.
+// CheckpointOptions enable incremental checkpoints and the reuse of files. The zero value enables neither.
 type CheckpointOptions struct {
 	// MinBaseBytes is the size of a full checkpoint from which the following ones may be incremental, or 0 for
 	// never.
 	MinBaseBytes int64
-	// ShareLists lets an incremental checkpoint leave most of a changed log's segments and leader epochs to the base, as it
-	// does with the shared parts of snapshots. It is then worth while however many logs have changed.
-	ShareLists bool
-	Reuse      ReusePolicy
+	Reuse        ReusePolicy
 }
 
 // SetCheckpointOptions sets the options of the checkpoints that begin from now on.

@@ -29,7 +29,7 @@ func decodeCleanMarker(b []byte) (cleanMarker, bool) {
 }
 
 const (
-	baseCheckpointVersion = 3 // written until Store.Upgrade or a compaction, so that the previous release can read it
+	baseCheckpointVersion = 3 // only read
 	checkpointVersion     = 4 // adds segment times and the compaction state
 	watermarkVersion      = 6 // adds the watermark; written only if a log has one
 	partsVersion          = 7 // a payload of another version in parts; written only if one of them is shared
@@ -37,13 +37,11 @@ const (
 
 // encodeLogs encodes a full checkpoint of the given logs, after a prefix. seq is the journal file at which replay starts,
 // and last is the last journal group that the checkpoint includes.
-func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last uint64, shareLists bool) *checkpointPayload {
+func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last uint64) *checkpointPayload {
 	header := encodeCheckpointHeader(s.indexInterval, seq, last, len(ids))
-	version := uint32(baseCheckpointVersion)
+	version := uint32(checkpointVersion)
 	if slices.ContainsFunc(ids, func(id LogID) bool { return s.logs[id].watermark.isSet }) {
 		version = watermarkVersion
-	} else if s.upgraded {
-		version = checkpointVersion
 	}
 	binary.BigEndian.PutUint32(header, version)
 	size := len(prefix) + len(header)
@@ -51,12 +49,10 @@ func (s *logSet) encodeLogs(prefix []byte, ids []LogID, seq journal.Seq, last ui
 		size += s.logs[id].state.estimateCheckpointBytes()
 	}
 	fields := append(append(make([]byte, 0, size), prefix...), header...)
-	p := &checkpointPayload{fields: fields, snapshots: make([]placedSnapshots, 0, len(ids)), sharesLists: shareLists}
+	p := &checkpointPayload{fields: fields, snapshots: make([]placedSnapshots, 0, len(ids))}
 	for _, id := range ids {
 		p.addLog(s.logs[id])
-		if version >= checkpointVersion {
-			p.addCleanupState(s.logs[id])
-		}
+		p.addCleanupState(s.logs[id])
 		if version >= watermarkVersion {
 			p.fields = appendInts(p.fields, s.logs[id].watermark.encode())
 		}
@@ -82,7 +78,7 @@ func (p *checkpointPayload) addCleanupState(l *Log) {
 }
 
 func encodeCheckpointHeader(interval int64, seq journal.Seq, last uint64, logs int) []byte {
-	b := binary.BigEndian.AppendUint32(nil, baseCheckpointVersion)
+	b := binary.BigEndian.AppendUint32(nil, checkpointVersion)
 	b = binary.BigEndian.AppendUint64(b, uint64(interval))
 	b = binary.BigEndian.AppendUint64(b, uint64(seq))
 	b = binary.BigEndian.AppendUint64(b, last)
@@ -239,7 +235,6 @@ func (s *logSet) decodeCheckpoint(b []byte, more ...Part) (decodedCheckpoint, er
 	}
 	c := decodedCheckpoint{indexInterval: r.i64(), firstJournalFile: journal.Seq(r.i64()), lastGroup: uint64(r.i64())}
 	s.indexInterval = c.indexInterval
-	s.upgraded = version > baseCheckpointVersion
 	for n := r.u32(); n > 0 && !r.failed; n-- {
 		c.logs = append(c.logs, s.decodeLog(r, version))
 	}

@@ -48,7 +48,7 @@ func (lw *logWriter) markChanged(id LogID) {
 }
 
 // encodePending encodes the payload of a new checkpoint. It decides whether the checkpoint is incremental or full, and
-// whether a full one may become the base. Only a store that uses the newest format (cs.upgraded) may have a base.
+// whether a full one may become the base.
 func (cs *checkpointStarter) encodePending(c *pendingCheckpoint) {
 	if cs.mayBeIncremental() {
 		assert.Reached("storage: incremental checkpoint")
@@ -56,8 +56,8 @@ func (cs *checkpointStarter) encodePending(c *pendingCheckpoint) {
 		c.incremental, c.base = true, cs.writer.base
 		return
 	}
-	c.payload = cs.encodeLogs(nil, cs.sortedLogIDs(), cs.writer.journal.Seq(), cs.writer.journal.Last(), cs.options.ShareLists)
-	if minBytes := cs.options.MinBaseBytes; minBytes > 0 && cs.upgraded {
+	c.payload = cs.encodeLogs(nil, cs.sortedLogIDs(), cs.writer.journal.Seq(), cs.writer.journal.Last())
+	if minBytes := cs.options.MinBaseBytes; minBytes > 0 {
 		c.base = &checkpointBase{number: c.number, minBytes: minBytes, changed: map[LogID]struct{}{}}
 	}
 	cs.writer.base = c.base
@@ -103,8 +103,7 @@ func (cs *checkpointStarter) mayBeIncremental() bool {
 	if base == nil || base.number != cs.queue.durableBase || cs.options.MinBaseBytes <= 0 {
 		return false
 	}
-	savesBytes := cs.options.ShareLists || len(base.changed) <= len(cs.logs)/2
-	return savesBytes && base.incrementalBytes < maxIncrementalRatio*base.bytes && base.sharedBytes < base.bytes
+	return base.incrementalBytes < maxIncrementalRatio*base.bytes && base.sharedBytes < base.bytes
 }
 
 // encodeIncremental encodes the CRC of the base, the ids of the logs that have changed since the base, and then
@@ -118,7 +117,7 @@ func (cs *checkpointStarter) encodeIncremental() *checkpointPayload {
 		b = id.appendTo(b)
 	}
 	existing := slices.DeleteFunc(changed, func(id LogID) bool { return cs.logs[id] == nil })
-	return cs.encodeLogs(b, existing, cs.writer.journal.Seq(), cs.writer.journal.Last(), cs.options.ShareLists)
+	return cs.encodeLogs(b, existing, cs.writer.journal.Seq(), cs.writer.journal.Last())
 }
 
 // updateBase replaces or removes the base after the full checkpoint c has become durable. Without space for a new

@@ -22,7 +22,6 @@ func newManyLogs(t *testing.T, n int32) *manyLogs {
 	if m.store, _, err = storage.Open(m.disk, storage.DefaultConfig()); err != nil {
 		t.Fatal(err)
 	}
-	m.store.Upgrade()
 	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
 	for p := range n {
 		m.append(p, 0)

@@ -61,8 +61,7 @@ type checkpointPayload struct {
 	fields    []byte // everything but the snapshots
 	snapshots []placedSnapshots
 
-	sharesLists bool        // endItem has an effect
-	shared      []byteRange // the shared parts of fields, ascending
+	shared []byteRange // the shared parts of fields, ascending
 }
 
 // placedSnapshots are the two snapshots of a log, which belong at a position in checkpointPayload.fields.
@@ -76,7 +75,7 @@ type placedSnapshots struct {
 // from is where the current part of this list begins, or 0 before the first. The result is its next value.
 func (p *checkpointPayload) endItem(from, pos int, offset int64) int {
 	const goldenRatio = 0x9e3779b97f4a7c15 // a multiplicative hash
-	if !p.sharesLists || uint64(offset)*goldenRatio>>60 != 0 {
+	if uint64(offset)*goldenRatio>>60 != 0 {
 		return from
 	}
 	if from > 0 {

@@ -59,7 +59,7 @@ func FuzzCheckpoint(f *testing.F) {
 		again := encodeCheckpointHeader(c.indexInterval, c.firstJournalFile, c.lastGroup, len(c.logs))
 		copy(again, b[:4]) // the version
 		for _, l := range c.logs {
-			if again = l.appendTo(again); s.upgraded {
+			if again = l.appendTo(again); binary.BigEndian.Uint32(b) >= checkpointVersion {
 				again = l.appendCleanupState(again)
 			}
 			if binary.BigEndian.Uint32(b) == watermarkVersion {
@@ -187,9 +187,9 @@ func TestOlderCheckpoints(t *testing.T) {
 
 func FuzzIncrementalCheckpoint(f *testing.F) {
 	l := someLog()
-	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
+	s := &logSet{volume: &volume{indexInterval: 4096}, logs: map[LogID]*Log{l.state.logID(): l}}
 	ids := append([]byte{0, 0, 0, incrementalVersion, 1, 2, 3, 4, 0, 0, 0, 1}, make([]byte, 20)...)
-	f.Add(joinParts(s.encodeLogs(ids, s.sortedLogIDs(), 7, 9, false).parts()))
+	f.Add(joinParts(s.encodeLogs(ids, s.sortedLogIDs(), 7, 9).parts()))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, ok := decodeIncremental(b); ok && 20*len(c.changed)+len(c.payload) > len(b)+20 {
 			t.Errorf("%d bytes decode as %d logs and a payload of %d", len(b), len(c.changed), len(c.payload))
@@ -213,8 +213,8 @@ func someCheckpointParts() []Part {
 	for i := range record.Offset(60) {
 		l.state.epochs = append(l.state.epochs, EpochStart{record.LeaderEpoch(i), i})
 	}
-	s := &logSet{volume: &volume{indexInterval: 4096}, upgraded: true, logs: map[LogID]*Log{l.state.logID(): l}}
-	parts, _ := partSet{}.abbreviate(s.encodeLogs(nil, s.sortedLogIDs(), 7, 9, true).parts())
+	s := &logSet{volume: &volume{indexInterval: 4096}, logs: map[LogID]*Log{l.state.logID(): l}}
+	parts, _ := partSet{}.abbreviate(s.encodeLogs(nil, s.sortedLogIDs(), 7, 9).parts())
 	return parts
 }
 

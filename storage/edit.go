@@ -169,7 +169,6 @@ func (e *Edits) Roll(id LogID) {
 		assert.Reached("storage: idle segment rolled")
 		after.rollAtEnd()
 		l.state = &after
-		e.writer.upgraded = true // kindRoll belongs to the newest format, which checkpoints use from now on
 		return View{l.state}
 	}, journalRecord{kind: kindRoll, segmentPos: segmentPos{log: id, base: after.end, generation: after.generation}})
 }

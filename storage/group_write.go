@@ -148,8 +148,6 @@ func (g *Group) draftStage(st *logStage) error {
 		r.appendTo(g.draft.Add(extentSize)[:0])
 	}
 	if c := st.next.compaction; c != st.prev.compaction {
-		// Only the newest checkpoint format can store a compaction state, so switch the store to it.
-		g.writer.upgraded = true
 		r := journalRecord{kind: kindCompaction, segmentPos: segmentPos{log: st.next.logID()}, compaction: c}
 		r.appendTo(g.draft.Add(compactionSize)[:0])
 	}

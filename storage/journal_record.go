@@ -17,7 +17,6 @@ const (
 	kindStart    = 5 // the new log start offset, and the partition snapshot at it
 	kindReset    = 6 // the log is empty and starts at a new offset
 
-	// The following kinds occur only in a store that uses the newest format; see Store.Upgrade.
 	kindRoll       = 7 // the active segment is sealed; the record names the next one
 	kindReplace    = 8 // a compacted segment replaces those in its range; the position is its size
 	kindCompaction = 9 // the log's compaction state

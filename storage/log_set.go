@@ -51,7 +51,6 @@ type logSet struct {
 	*volume
 	logs           map[LogID]*Log
 	sortedIDsCache []LogID // nil after a log was added or removed
-	upgraded       bool    // checkpoints use the newest format; never reset
 	// deletedGenerations holds the generation with which a deleted log starts if its id is used again, so that it does
 	// not reuse the names of existing files. An entry stays until a checkpoint has durably removed those.
 	deletedGenerations map[LogID]uint32

@@ -127,7 +127,6 @@ func newMachine(t *rapid.T) *machine {
 		m.options = storage.CheckpointOptions{MinBaseBytes: 1, Reuse: storage.ReusePolicy{MaxAge: 10, MaxBytes: 1 << 20}}
 	}
 	m.sharesParts = rapid.Bool().Draw(t, "shared parts")
-	m.options.ShareLists = m.sharesParts
 	m.open(t)
 	return m
 }
@@ -558,9 +557,6 @@ func (m *machine) open(t *rapid.T) (crashes int) {
 	st, rec, err := storage.Open(fsys, m.cfg)
 	if err != nil {
 		t.Fatalf("open: %v", err)
-	}
-	if m.options.MinBaseBytes > 0 {
-		st.Upgrade()
 	}
 	m.store = st
 	var why []string

@@ -128,7 +128,6 @@ func (lw *logWriter) sealDamaged(v *logState) error {
 		return err
 	}
 	v.rollAtEnd()
-	lw.upgraded = true // kindRoll belongs to the newest format
 	return nil
 }
 

@@ -182,8 +182,6 @@ func (r *replay) inconsistent(what string) error {
 // applyRecord applies one journal record to the in-memory state of its log.
 func (r *replay) applyRecord(rec journalRecord) error {
 	l := r.logs[rec.log]
-	// The kinds from kindRoll on are written only by a store that uses the newest checkpoint format.
-	r.set.upgraded = r.set.upgraded || rec.kind >= kindRoll
 	if rec.kind == kindWatermark {
 		if l != nil {
 			l.applyWatermark(rec.offset)

@@ -14,7 +14,7 @@ func (lw *logWriter) Reset(id LogID, start record.Offset) (View, error) {
 }
 
 // ResetWithSnapshot is Reset for a log whose records below start exist elsewhere. snapshot is the partition snapshot at
-// start. With a non-nil snapshot, older releases cannot read the journal.
+// start.
 func (lw *logWriter) ResetWithSnapshot(id LogID, start record.Offset, snapshot []byte) (View, error) {
 	if err := lw.checkUsable(); err != nil {
 		return View{}, err

@@ -23,7 +23,6 @@ type salvageMetadata struct {
 	logs          map[LogID]*logMetadata
 	unused        map[LogID]bool // logs that have files, although they were deleted or never created
 	indexInterval int64          // the index interval in bytes
-	upgraded      bool           // the store uses the newest checkpoint format
 
 	// complete says that the checkpoint and every group since were read.
 	complete           bool
@@ -151,7 +150,6 @@ func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journ
 		return 0, err
 	}
 	m.indexInterval, m.shared = c.indexInterval, c.shared
-	m.upgraded = s.upgraded
 	m.complete = true
 	m.lastGroup = c.lastGroup
 	m.firstFile = c.firstJournalFile
@@ -259,7 +257,6 @@ func (m *salvageMetadata) applyGroup(g journal.Group) error {
 		if err != nil {
 			return fmt.Errorf("journal group %d: %w; use the release that wrote it", g.Number, err)
 		}
-		m.upgraded = m.upgraded || rec.kind >= kindRoll // only upgraded stores write these kinds
 		if rec.startParts != nil {
 			assert.Reached("storage: log start with shared parts salvaged")
 			found, _ := m.shared.resolve(rec.startParts) // the snapshot is valid without the missing ones

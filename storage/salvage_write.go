@@ -44,7 +44,7 @@ type salvageWriter struct {
 func (p *Salvage) stageFiles(opts SalvageOptions) (replaced []string, err error) {
 	m := p.metadata
 	w := &salvageWriter{Salvage: p, opts: opts, set: newLogSet(p.fs), generations: m.generations, inPlace: map[string]bool{}}
-	w.set.indexInterval, w.set.upgraded = m.indexInterval, m.upgraded
+	w.set.indexInterval = m.indexInterval
 	defer func() { err = errors.Join(err, w.closeFiles()) }()
 	if !p.awaitsJournal() {
 		if err := journaldir.Of(p.fs).Own(); err != nil {
@@ -101,7 +101,7 @@ func (w *salvageWriter) writeCheckpoint() error {
 	if err := journal.CreateEmpty(w.fs, stagingDir, seq, lastGroup+1); err != nil {
 		return err
 	}
-	payload := w.set.encodeLogs(nil, w.set.sortedLogIDs(), seq, lastGroup, false)
+	payload := w.set.encodeLogs(nil, w.set.sortedLogIDs(), seq, lastGroup)
 	return checkpoint.WriteParts(w.fs, path.Join(stagingDir, checkpointName), encodeCheckpoint(payload.parts()))
 }
 

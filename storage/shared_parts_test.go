@@ -28,7 +28,7 @@ func newSharingLog(t *testing.T) *manyLogs { return newLogWithSnapshot(t, idleSn
 
 func newLogWithSnapshot(t *testing.T, snapshot []storage.Part) *manyLogs {
 	m := newManyLogs(t, 2)
-	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1, ShareLists: true})
+	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
 	for offset := range record.Offset(8) {
 		m.append(0, 2+offset)
 	}
@@ -168,7 +168,7 @@ func TestSalvageKeepsTheSharedPartsThatRemain(t *testing.T) {
 			older := slices.Clone(m.disk.Contents()[base])
 			m.store.SetCheckpointOptions(storage.CheckpointOptions{})
 			m.checkpoint()
-			m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1, ShareLists: true})
+			m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
 			m.checkpoint()
 			m.checkpoint()
 			m.raiseStart(1)
@@ -203,7 +203,7 @@ func TestChangedLogLeavesItsSegmentsAndEpochsToTheBase(t *testing.T) {
 	for offset := range record.Offset(segments) {
 		appendSegment(2 + offset)
 	}
-	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1, ShareLists: true})
+	m.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
 	m.checkpoint()
 	m.checkpoint()
 	full := m.store.CheckpointBytes()

@@ -206,7 +206,6 @@ func (s *Store) commitSplit(step *pendingSplit) (head *segment, err error) {
 	defer s.checkpointWriter.writing.Unlock()
 	l.state = &after
 	s.markChanged(in.log)
-	s.logWriter.upgraded = true // as after a compaction, checkpoints use the newest format
 	if err = s.BeginCheckpoint(nil); err == nil {
 		err = s.finishCheckpointLocked()
 	}

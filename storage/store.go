@@ -118,10 +118,6 @@ func (lw *logWriter) View(id LogID) (View, error) {
 	return View{l.state}, nil
 }
 
-// Upgrade permanently switches checkpoints to the newest format. Until it is called, or compaction
-// is used, the previous release can read the directory.
-func (lw *logWriter) Upgrade() { lw.upgraded = true }
-
 // commitRecords appends records to the journal as one group, and syncs it.
 func (lw *logWriter) commitRecords(records ...journalRecord) error {
 	var d journal.Draft

@@ -79,7 +79,6 @@ func (lw *logWriter) commitSwap(sw *pendingSwap) (_ View, err error) {
 	assert.Reached("storage: log compacted")
 	lw.files.dropSegments(dropped)
 	l.state = &after
-	lw.upgraded = true // only the newest checkpoint format has the compaction state
 	return View{l.state}, nil
 }
 

@@ -8,8 +8,6 @@ import (
 // A Watermark is the high watermark of a log: the offset below which its records are known to be committed. The store
 // keeps the last one that it was given, lowers it with a truncation, and returns it in RecoveredLog. A watermark never
 // changes a log, so one that the log cannot have is ignored.
-//
-// Releases up to 0.9.0 cannot open a store that has saved one.
 type Watermark struct {
 	Log    LogID
 	Offset record.Offset
@@ -74,7 +72,6 @@ func (lw *logWriter) installWatermarks(watermarks []Watermark) {
 	for _, w := range watermarks {
 		if l := lw.logs[w.Log]; l != nil && l.state.damage == nil {
 			l.watermark.update(w.Offset, l.state.end)
-			lw.upgraded = true
 			lw.markChanged(w.Log)
 		}
 	}

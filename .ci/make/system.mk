@@ -57,8 +57,10 @@ kill9: ## kill -9 real brokers under load, and damage each kind of file of one; 
 	@$(foreach mode,$(COMMIT),$(call again,$(SYSTEM_TEST) -count=1 -timeout 1h -v ./systemtest/kill9 -args -kills $(KILLS) -txn-kills $(KILLS) -damages $(DAMAGES) -seed $(SEED) -commit $(mode) $(if $(JOURNAL_VOLUME),-journal-volume));)
 	@$(call again,$(GO) test -count=1 -v -timeout 1h -run ^TestNodeUnderFaults$$/kill ./maelstrom -maelstrom.time $(TIME) -maelstrom.seed $(SEED))
 
-upgrade: ## upgrade a three-node cluster of the oldest and of the latest release node by node under load, and compare routine jobs (needs the git history; RELEASES=all, RELEASE=commit)
-	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run "^(TestRollingUpgrade|TestRoutineJobs)" ./systemtest/upgrade)
+# Only the latest release rolls. The others are stopped and migrated.
+UPGRADE_TESTS = $$(case $$RELEASE_COMMIT in $(LATEST_RELEASE)*) echo "TestRollingUpgrade|TestRoutineJobs";; *) echo TestStopAllUpgrade;; esac)
+upgrade: ## upgrade a three-node cluster of the oldest and of the last two releases under load, and compare routine jobs (needs the git history; RELEASES=all, RELEASE=commit)
+	@$(call each-release,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags upgrade -run "^($(UPGRADE_TESTS))" ./systemtest/upgrade)
 
 fixtures: ## write the data directories of RELEASE that the tests open (once per release)
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))

@@ -16,7 +16,6 @@ func TestAlterRemoteLogIsFenced(t *testing.T) {
 	}
 	nodes := []metadata.NodeID{1, 2}
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelObjectStorage},
 		&metadata.RegisterBroker{Node: 1, Epoch: 5}, &metadata.RegisterBroker{Node: 2, Epoch: 6},
 		&metadata.AddTopic{ID: id, Name: "t", Configs: []metadata.Config{{Name: "remote.storage.enable", Value: "true"}}},
 		&metadata.Partition{Topic: id, Replicas: nodes, ISR: nodes, Leader: 1, LeaderEpoch: 3},

@@ -24,8 +24,7 @@
 //
 //   - A broker is active if it is registered, unfenced and not shutting down. It is cordoned if the operator
 //     has closed it to new replicas.
-//   - The feature level (pawl.version) is pawl's counterpart of Kafka's metadata.version. The constants such as
-//     metadata.LevelRecovery are its values, each named for what it enables.
+//   - The feature level (pawl.version) is pawl's counterpart of Kafka's metadata.version.
 //   - A constant such as wire.TagRole identifies a tagged field that pawl adds to one of Kafka's messages.
 //   - A replica is offline if its data directory has failed or is gone.
 //   - A lease is the period after a heartbeat response in which the controller will not fence the
@@ -109,19 +108,18 @@ type Controller struct {
 	FromClient bool
 	fence      linkwire.Fence // set if that request is a cluster link's
 
-	partial  partialCopies
-	unmarked map[metadata.TopicID]bool // see deferMarks
-	unclean  *candidate.Unclean        // may be nil
+	partial partialCopies
+	unclean *candidate.Unclean // may be nil
 }
 
 // New returns a controller.
 func New(cfg Config) *Controller {
-	return &Controller{cfg: cfg, partial: partialCopies{}, unmarked: map[metadata.TopicID]bool{}}
+	return &Controller{cfg: cfg, partial: partialCopies{}}
 }
 
 // WithContext returns a controller for one request.
 func (c *Controller) WithContext(ctx wire.RequestContext) *Controller {
-	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial, unmarked: c.unmarked, unclean: c.unclean}
+	return &Controller{cfg: c.cfg, Context: ctx, partial: c.partial, unclean: c.unclean}
 }
 
 // CompareUncleanLogs makes unclean elections choose by the reported logs, and not by the metadata alone.
@@ -164,13 +162,12 @@ type draft struct {
 	client        wire.RequestContext
 	fence         linkwire.Fence
 	partial       partialCopies
-	unmarked      map[metadata.TopicID]bool
 	unclean       *candidate.Unclean // may be nil
 }
 
 func (c *Controller) newDraft(image metadata.Image) *draft {
 	return &draft{
-		cfg: &c.cfg, image: image, partial: c.partial, unmarked: c.unmarked, unclean: c.unclean,
+		cfg: &c.cfg, image: image, partial: c.partial, unclean: c.unclean,
 		admitMutation: c.AdmitMutation, fromClient: c.FromClient, client: c.Context, fence: c.fence,
 	}
 }

@@ -41,21 +41,16 @@ func (c *Controller) CreateTopics(image metadata.Image, req *kmsg.CreateTopicsRe
 	resp.Version = req.Version
 	resp.Topics = []kmsg.CreateTopicsResponseTopic{}
 	d := c.newDraft(image)
-	var unmarked []metadata.TopicID
 	for entry, err := range distinctTopics(req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		var topic createdTopic
 		if err == nil {
 			topic, err = d.createTopic(topicSpecOf(entry), rng)
-		}
-		if topic.isUnmarked {
-			unmarked = append(unmarked, topic.id)
 		}
 		resp.Topics = append(resp.Topics, d.createTopicsResult(entry.Topic, topic, err))
 	}
 	if req.ValidateOnly {
 		return Result{Response: resp}
 	}
-	c.deferMarks(image, unmarked)
 	return Result{Records: d.records, Response: resp}
 }
 
@@ -144,7 +139,6 @@ type createdTopic struct {
 	partitions        int32
 	replicationFactor int16
 	configs           []metadata.Config
-	isUnmarked        bool // it follows the cluster's size, which the feature level cannot store
 }
 
 func topicSpecOf(t *kmsg.CreateTopicsRequestTopic) topicSpec {
@@ -195,8 +189,8 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 		return createdTopic{}, err
 	}
 	records := make([]metadata.Record, 0, 1+len(partitions))
-	followsSize, canMark := d.followsSize(spec), d.image.FeatureLevel() >= metadata.LevelSafeDefaults
-	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs, FollowsSize: followsSize && canMark})
+	followsSize := d.followsSize(spec) && d.image.FeatureLevel() >= metadata.LevelSafeDefaults
+	records = append(records, &metadata.AddTopic{ID: t.ID, Name: t.Name, Configs: configs, FollowsSize: followsSize})
 	for i, replicas := range partitions {
 		records = append(records, d.newPartition(t, int32(i), replicas))
 	}
@@ -211,7 +205,6 @@ func (d *draft) createTopic(spec topicSpec, rng *rand.Rand) (createdTopic, error
 	}
 	return createdTopic{
 		id: t.ID, partitions: int32(len(partitions)), replicationFactor: int16(len(partitions[0])), configs: configs,
-		isUnmarked: followsSize && !canMark,
 	}, nil
 }
 

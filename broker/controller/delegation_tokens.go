@@ -50,7 +50,7 @@ func (c *Controller) tokenDeadline(setting string, requestedMillis int64) record
 }
 
 func (c *Controller) createToken(image metadata.Image, req *kmsg.CreateDelegationTokenRequest, rng *rand.Rand) Result {
-	if err := delegation.CheckRequest(req, c.Context.Principal, c.cfg.Broker, image.FeatureLevel()); err != nil {
+	if err := delegation.CheckRequest(req, c.Context.Principal, c.cfg.Broker); err != nil {
 		return c.tokenError(req, err)
 	}
 	t, err := c.newToken(c.newDraft(image).newTopicID(rng).String(), req) // both kinds of id are Kafka's random UUIDs
@@ -111,7 +111,7 @@ func (c *Controller) makeRoomForToken(image metadata.Image, requester string) ([
 
 // tokenToChange returns a copy of the token that a request renews or expires.
 func (c *Controller) tokenToChange(image metadata.Image, req kmsg.Request, id []byte) (*metadata.DelegationToken, error) {
-	if err := delegation.CheckRequest(req, c.Context.Principal, c.cfg.Broker, image.FeatureLevel()); err != nil {
+	if err := delegation.CheckRequest(req, c.Context.Principal, c.cfg.Broker); err != nil {
 		return nil, err
 	}
 	t, ok := image.DelegationToken(string(id))

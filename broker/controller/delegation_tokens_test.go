@@ -20,7 +20,7 @@ func withRecords(t *testing.T, image metadata.Image, records []metadata.Record) 
 
 // imageWithTokens has tokens of User:a that expire at time 100.
 func imageWithTokens(t *testing.T, count int) metadata.Image {
-	records := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelDelegation}}
+	var records []metadata.Record
 	for i := range count {
 		records = append(records, &metadata.DelegationToken{ID: fmt.Sprint(i), Requester: "User:a", Expires: 100})
 	}

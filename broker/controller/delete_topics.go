@@ -76,7 +76,7 @@ func (c *Controller) DeleteTopics(image metadata.Image, req *kmsg.DeleteTopicsRe
 		case ref.hasName && occurrences[topicReference{id: topic.ID}] > 0:
 			t.TopicID = topic.ID
 			err = errTopicRepeated
-		case topic.Name == metadata.Schemas && d.hasCoordinator(topic.Name) && !registrywire.IsReset(req):
+		case topic.Name == metadata.Schemas && !registrywire.IsReset(req):
 			t.Topic, t.TopicID = &topic.Name, topic.ID
 			err = errNeedsReset
 		default:

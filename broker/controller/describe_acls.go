@@ -15,8 +15,7 @@ func init() { handleView((*View).DescribeACLs) }
 
 var errNoAuthorizer = fmt.Errorf("%w: no authorizer is configured", metadata.ErrSecurityDisabled)
 
-// DescribeACLs lists the ACLs that match a filter, grouped by resource pattern. It is served
-// at every feature level, because kafka-python infers a broker's version from it.
+// DescribeACLs lists the ACLs that match a filter, grouped by resource pattern.
 func (v *View) DescribeACLs(req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	filter := authorizer.Filter{

@@ -71,7 +71,7 @@ func (c *Controller) trashFor(image metadata.Image, t *metadata.Topic) impact.Tr
 	if metadata.IsInternal(t.Name) {
 		return impact.NoTrash
 	}
-	millis, _ := c.trashRetention(image)
+	millis := c.trashRetention(image)
 	return impact.Trash(millis)
 }
 
@@ -121,8 +121,8 @@ func takesReplicas(image metadata.Image) bool {
 
 // defaultsEffects returns the effects of the changes to the brokers' defaults between two images.
 func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []impact.Effect {
-	from, _ := c.trashRetention(before)
-	to, _ := c.trashRetention(after)
+	from := c.trashRetention(before)
+	to := c.trashRetention(after)
 	var reserve []impact.Effect
 	for b := range after.Brokers() {
 		value := func(image metadata.Image) string {
@@ -136,6 +136,12 @@ func (c *Controller) defaultsEffects(before, after metadata.Image, now bool) []i
 		return c.cfg.Broker.WithDynamic(image, metadata.EveryBroker).Int("offsets.retention.minutes")
 	}
 	offsets := impact.ChangeOffsetsRetention(offsetsMinutes(before), offsetsMinutes(after))
+	isHeld := func(image metadata.Image) bool {
+		return c.cfg.Broker.WithDynamic(image, metadata.EveryBroker).Bool(metadata.HoldConfig)
+	}
+	if isHeld(before) && !isHeld(after) {
+		offsets = append(offsets, impact.ResumeCleanup())
+	}
 	return slices.Concat(impact.ChangeTrash(impact.Trash(from), impact.Trash(to)), reserve, offsets,
 		c.settingsEffects(before, after, after.AllTopics(), now))
 }

@@ -6,7 +6,6 @@ package controller
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/internal/control/balance"
@@ -21,31 +20,11 @@ func (d *draft) followsSize(spec topicSpec) bool {
 	return (isUnspecified || backupwire.FollowsSize.In(&spec.tags)) && d.image.ChosenFactor(d.cfg.Broker) == 0
 }
 
-// deferMarks remembers the topics that follow the cluster's size but cannot be marked at the feature level of image. That
-// is the case in a new cluster until its last voter has started. Another controller does not learn of them.
-func (c *Controller) deferMarks(image metadata.Image, topics []metadata.TopicID) {
-	if len(topics) == 0 {
-		return
-	}
-	maps.DeleteFunc(c.unmarked, func(id metadata.TopicID, _ bool) bool {
-		_, exists := image.TopicByID(id)
-		return !exists
-	})
-	for _, id := range topics {
-		c.unmarked[id] = true
-	}
-}
-
 // RaiseLevel returns the records that take the cluster to a higher feature level.
 func (c *Controller) RaiseLevel(image metadata.Image, level metadata.FeatureLevel) []metadata.Record {
 	records := []metadata.Record{&metadata.SetFeatureLevel{Level: level}}
 	if image.FeatureLevel() >= metadata.LevelSafeDefaults || level < metadata.LevelSafeDefaults {
 		return records
-	}
-	for t := range image.AllTopics() {
-		if c.unmarked[t.ID] {
-			records = append(records, &metadata.SetFollowsSize{Topic: t.ID, Follows: true})
-		}
 	}
 	// The level raises the default minimum ISR. A published 1 holds that back until PublishMinISR removes it.
 	_, isPublished := image.BrokerConfig(metadata.ControllerStaticConfig, metadata.MinISRConfig)
@@ -57,7 +36,6 @@ func (c *Controller) RaiseLevel(image metadata.Image, level metadata.FeatureLeve
 
 // fixFactor returns the records with which a topic stops following the cluster's size.
 func (d *draft) fixFactor(id metadata.TopicID) []metadata.Record {
-	delete(d.unmarked, id)
 	if t, _ := d.image.TopicByID(id); !t.FollowsSize {
 		return nil
 	}

@@ -31,7 +31,7 @@ func TestDefaultsMustSuitTheTopicsThatInheritThem(t *testing.T) {
 			topic.Configs = append(topic.Configs, metadata.Config{Name: name, Value: value})
 		}
 		records := []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards}, &metadata.RegisterBroker{Node: 1},
+			&metadata.RegisterBroker{Node: 1},
 			topic, &metadata.Partition{Topic: topic.ID, Replicas: nodes, ISR: nodes, Leader: 1},
 		}
 		if name, value, ok := strings.Cut(c.stored, "="); ok {

@@ -10,7 +10,7 @@ import (
 
 func TestNewLinkEpochDoesNotRepeatTheCredentials(t *testing.T) {
 	l := &metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive, Secret: []byte("password")}
-	log := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, l}
+	log := []metadata.Record{l}
 	for i, action := range []linkwire.Action{linkwire.Advance, linkwire.Pause, linkwire.Resume, linkwire.Failover, linkwire.Delete} {
 		image, _, err := metadata.Restore(metadata.Image{}, 0, log)
 		if got, _ := image.Link("l"); err != nil || got.Epoch != int64(1+i) || !bytes.Equal(got.Secret, l.Secret) {
@@ -27,7 +27,7 @@ func TestNewLinkEpochDoesNotRepeatTheCredentials(t *testing.T) {
 func TestAnUpdateDoesNotUndoAnotherUnseen(t *testing.T) {
 	const first, stored = `{}`, `{"rate":1}`
 	image, _, err := metadata.Restore(metadata.Image{}, 0, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive, Spec: []byte(stored)},
+		&metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive, Spec: []byte(stored)},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ var (
 
 func newDirsCluster(t *testing.T) *dirsCluster {
 	c := &dirsCluster{T: t}
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs}, &metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
+	c.apply(&metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
 		&metadata.AddTopic{ID: dirsTopic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}})
 	for i, nodes := range [][]metadata.NodeID{{1, 2}, {1, 2}, {1}} {
 		c.apply(&metadata.Partition{Topic: dirsTopic, Index: int32(i), Replicas: nodes, ISR: nodes, Leader: 1})
@@ -127,7 +127,7 @@ func TestStaleDirectoryReportsHaveNoEffect(t *testing.T) {
 func TestFirstReportOfAFullDirectoryMovesLeaders(t *testing.T) {
 	c := &dirsCluster{T: t}
 	both := []metadata.NodeID{1, 2}
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs}, &metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
+	c.apply(&metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1},
 		&metadata.AddTopic{ID: dirsTopic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
 		&metadata.Partition{Topic: dirsTopic, Replicas: both, ISR: both, Leader: 1})
 	c.report(&dirreport.Report{Dirs: []metadata.LogDir{{ID: firstDir.ID, Full: true}, secondDir}})

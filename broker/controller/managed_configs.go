@@ -1,6 +1,6 @@
 package controller
 
-// Some overrides are pawl's own: the state of a restore, the history of backups, and what a link has copied to a mirror.
+// Some overrides are pawl's own: the state of a restore, the history of backups, the hold of a migration, and what a link has copied to a mirror.
 // A client that does not know of them must not remove them.
 
 import (
@@ -12,13 +12,15 @@ import (
 	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
-var backupConfigs = []string{metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig}
+var ownConfigs = []string{
+	metadata.HoldConfig, metadata.RestoreIDConfig, metadata.RestorePendingConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig,
+}
 
 // keptConfigs returns the overrides to which a request's changes apply: all, or with replaceAll only pawl's own. mirror
 // is nil unless the resource is a link's topic.
 func keptConfigs(before []metadata.Config, replaceAll bool, mirror *metadata.Mirror) (kept []metadata.Config) {
 	for _, c := range before {
-		if !replaceAll || slices.Contains(backupConfigs, c.Name) || mirror.ReadOnly() && !slices.Contains(mirror.Local, c.Name) {
+		if !replaceAll || slices.Contains(ownConfigs, c.Name) || mirror.ReadOnly() && !slices.Contains(mirror.Local, c.Name) {
 			kept = append(kept, c)
 		}
 	}

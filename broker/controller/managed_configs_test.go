@@ -20,7 +20,7 @@ func TestManagedConfigsAreKept(t *testing.T) {
 		}
 	}
 	records := []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.RegisterBroker{Node: 1},
+		&metadata.RegisterBroker{Node: 1},
 		&metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive},
 		&metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: "log.retention.ms", Value: "5"},
 		&metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: metadata.BackupHistoryConfig, Value: "backups/1"},

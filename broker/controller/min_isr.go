@@ -10,8 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// PublishMinISR copies min.insync.replicas from the static configurations to the metadata. That is the controller's
-// value or, from LevelClusterDefaults on, the highest of any node.
+// PublishMinISR copies min.insync.replicas from the static configurations to the metadata. That is the highest
+// value of any node.
 //
 // A lower value lets some partitions commit records again, which the members of their ELRs will lack. Those
 // ELRs are therefore cleared before the value is stored.
@@ -54,7 +54,7 @@ func publishedMinISR(value string) *metadata.ConfigureBroker {
 	return &metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: metadata.MinISRConfig, Value: value, Unset: value == ""}
 }
 
-// sharedMinISR returns the highest static min.insync.replicas of the nodes, or 0 below LevelClusterDefaults. It returns
+// sharedMinISR returns the highest static min.insync.replicas of the nodes. It returns
 // the published value instead while the higher one would make a partition unwritable.
 func sharedMinISR(image metadata.Image, published string) int64 {
 	defaults := image.NodeDefaults()

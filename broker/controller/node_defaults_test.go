@@ -17,9 +17,9 @@ type defaultsCluster struct {
 	image metadata.Image
 }
 
-func newDefaultsCluster(t *testing.T, level metadata.FeatureLevel) *defaultsCluster {
+func newDefaultsCluster(t *testing.T) *defaultsCluster {
 	c := &defaultsCluster{Controller: New(DefaultConfig()), t: t}
-	c.apply(&metadata.SetFeatureLevel{Level: level}, &metadata.AddTopic{Name: "t", ID: metadata.TopicID{7}})
+	c.apply(&metadata.AddTopic{Name: "t", ID: metadata.TopicID{7}})
 	return c
 }
 
@@ -57,17 +57,8 @@ func (c *defaultsCluster) setISR(epoch metadata.PartitionEpoch, isr ...metadata.
 	c.apply(&metadata.Partition{Topic: metadata.TopicID{7}, Replicas: []metadata.NodeID{1, 2}, ISR: isr, Leader: 1, Epoch: epoch})
 }
 
-func (c *defaultsCluster) raiseLevel() {
-	req := &kmsg.UpdateFeaturesRequest{FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{
-		{Feature: metadata.FeatureName, MaxVersionLevel: int16(metadata.LevelClusterDefaults)},
-	}}
-	c.apply(c.UpdateFeatures(c.image, req, nil).Records...)
-}
-
-func (c *defaultsCluster) unregister(node int32) (accepted bool) {
-	records := c.UnregisterBroker(c.image, &kmsg.UnregisterBrokerRequest{BrokerID: node}).Records
-	c.apply(records...)
-	return len(records) > 0
+func (c *defaultsCluster) unregister(node int32) {
+	c.apply(c.UnregisterBroker(c.image, &kmsg.UnregisterBrokerRequest{BrokerID: node}).Records...)
 }
 
 // expect checks the value that the topic inherits on every node.
@@ -87,7 +78,7 @@ func TestRetentionOutlastsItsBrokerUntilItIsReleased(t *testing.T) {
 		"controller":   func(c *defaultsCluster) { c.start(3, metadata.ControllerRole) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newDefaultsCluster(t, metadata.LevelClusterDefaults)
+			c := newDefaultsCluster(t)
 			c.start(1, "", "log.retention.ms=5")
 			c.start(2, "", "log.retention.ms=5")
 			c.start(3, "", "log.retention.ms=-1")
@@ -105,30 +96,35 @@ func TestRetentionOutlastsItsBrokerUntilItIsReleased(t *testing.T) {
 	}
 }
 
-func TestRaisingTheLevelShortensNoRetention(t *testing.T) {
+func TestMigrationShortensNoRetention(t *testing.T) {
 	for name, prepare := range map[string]func(*defaultsCluster){
-		"former broker": func(c *defaultsCluster) { c.start(2, metadata.ControllerRole, "log.retention.ms=-1") },
+		"former broker": func(c *defaultsCluster) {
+			name := metadata.NodeDefaultsConfig(2)
+			report, _ := c.image.BrokerConfig(metadata.ControllerStaticConfig, name)
+			c.apply(&metadata.ConfigureBroker{Node: 2, Name: metadata.RoleConfig, Value: string(metadata.ControllerRole)},
+				&metadata.ConfigureBroker{Node: metadata.ControllerStaticConfig, Name: name, Value: report + ";former.role"})
+		},
 		"static value that only the other node applies": func(c *defaultsCluster) {
 			c.apply(&metadata.ConfigureBroker{Node: 2, Name: "log.retention.ms", Value: "5"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newDefaultsCluster(t, metadata.LevelQuorumCommit)
+			c := newDefaultsCluster(t)
 			c.start(1, "", "log.retention.ms=5")
 			c.start(2, "", "log.retention.ms=-1")
 			prepare(c)
-			c.raiseLevel()
+			c.expect("retention.ms", "5")
+			c.apply(c.image.Migration()...)
 			c.expect("retention.ms", "-1")
 		})
 	}
 }
 
-func TestRaisingTheLevelMakesNoPartitionUnwritable(t *testing.T) {
-	c := newDefaultsCluster(t, metadata.LevelQuorumCommit)
+func TestAHigherMinISROfANodeMakesNoPartitionUnwritable(t *testing.T) {
+	c := newDefaultsCluster(t)
+	c.setISR(0, 1)
 	c.start(1, metadata.BrokerRole, "min.insync.replicas=2")
 	c.start(2, metadata.BrokerRole, "min.insync.replicas=2")
-	c.setISR(0, 1)
-	c.raiseLevel()
 	c.start(3, metadata.ControllerRole)
 	c.expect("min.insync.replicas", "1")
 	c.setISR(1, 1, 2)
@@ -137,23 +133,4 @@ func TestRaisingTheLevelMakesNoPartitionUnwritable(t *testing.T) {
 	c.setISR(2, 1)
 	c.start(3, metadata.ControllerRole)
 	c.expect("min.insync.replicas", "2")
-}
-
-func TestOlderLevelsRejectWhatWouldShortenARetention(t *testing.T) {
-	for level, wantAccepted := range map[metadata.FeatureLevel]bool{metadata.LevelQuorumCommit: false, metadata.LevelClusterDefaults: true} {
-		c := newDefaultsCluster(t, level)
-		c.start(1, "")
-		c.start(2, "")
-		c.start(3, "", "log.retention.ms=-1")
-		c.setISR(0, 1, 2)
-		c.apply(&metadata.ConfigureBroker{Node: 3, Name: "log.retention.bytes", Value: "5"})
-		p, _ := c.image.Partition(metadata.TopicID{7}, 0)
-		if err := new(retentionGuard).check(c.newDraft(c.image), p, []metadata.NodeID{1, 3}); (err == nil) != wantAccepted {
-			t.Errorf("level %d: the move to a node that keeps less: %v", level, err)
-		}
-		c.start(3, metadata.ControllerRole, "log.retention.ms=-1")
-		if accepted := c.unregister(3); accepted != wantAccepted {
-			t.Errorf("level %d: the removal of the node that keeps the most is accepted: %t", level, accepted)
-		}
-	}
 }

@@ -105,15 +105,9 @@ func (pl *planBuilder) planMoves(opts balance.Options, restoreLeaders bool) erro
 	if err != nil {
 		return fmt.Errorf("%w: %w", metadata.ErrInvalidReplicaAssignment, err)
 	}
-	var retention retentionGuard
 	for i, target := range targets {
 		p := pl.current[i]
 		replicasChange := !slices.Equal(target, pl.partitions[i].Replicas)
-		if err := retention.check(pl.draft, p, target); err != nil && opts.BestEffort {
-			continue
-		} else if err != nil {
-			return err
-		}
 		if replicasChange || (restoreLeaders && pl.canTakeOver(p, target[0])) {
 			pl.records = append(pl.records, &metadata.PlannedMove{Topic: p.Topic, Index: p.Index, Replicas: target})
 		}

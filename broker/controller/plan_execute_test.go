@@ -16,7 +16,7 @@ func TestPlannedMoveLastsUntilItsHandoverEnds(t *testing.T) {
 		}
 	}
 	topic, replicas := metadata.TopicID{7}, []metadata.NodeID{1, 2, 3}
-	apply(&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.AddTopic{Name: "t", ID: topic},
+	apply(&metadata.AddTopic{Name: "t", ID: topic},
 		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2}, &metadata.RegisterBroker{Node: 3, Epoch: 3},
 		&metadata.Partition{Topic: topic, Replicas: replicas, ISR: replicas, Leader: 2, Quorum: metadata.QuorumCommit{MaxBehind: 1, Leader: 2, NextLeader: 2}})
 	apply(&metadata.PlannedMove{Topic: topic, Replicas: replicas})

@@ -108,7 +108,7 @@ func (p *ProducerIDs) Remaining() int64 { return int64(p.end - p.next) }
 // Behavior:
 //   - A producer without a transactional id gets a new producer id with epoch 0. Its
 //     previous id is ignored, since KIP-360 lets it bump the epoch by itself.
-//   - A transactional id gets INVALID_REQUEST. From metadata.LevelTransactions on, the
+//   - A transactional id gets INVALID_REQUEST. The
 //     broker sends such requests to the transaction coordinator instead.
 //   - While the broker cannot obtain a block, the error is COORDINATOR_LOAD_IN_PROGRESS,
 //     as in Kafka. Every client retries it.

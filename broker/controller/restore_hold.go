@@ -14,7 +14,7 @@ const minRestoreHold, maxRestoreHold = 24 * time.Hour, 7 * 24 * time.Hour
 // keep their old timestamps. It returns none for a topic that retention deletes nothing from.
 func (d *draft) restoreHold(t *metadata.Topic) []metadata.Record {
 	retention := configuredRetention(t, d.brokerConfig())
-	if retention == (metadata.Retention{Millis: -1, Bytes: -1}) || d.image.FeatureLevel() < metadata.LevelSafeguards {
+	if retention == (metadata.Retention{Millis: -1, Bytes: -1}) {
 		return nil
 	}
 	assert.Reached("controller: retention of a restored topic is suspended")

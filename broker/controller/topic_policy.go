@@ -32,7 +32,7 @@ func (d *draft) checkNewTopicPolicy(t *metadata.Topic, partitions, factor int) e
 }
 
 func (d *draft) checkPartitionPolicy(t *metadata.Topic, partitions int) error {
-	if limit := d.brokerConfig().Int(maxPartitionsPolicy); int64(partitions) > limit && !d.hasCoordinator(t.Name) {
+	if limit := d.brokerConfig().Int(maxPartitionsPolicy); int64(partitions) > limit && !metadata.IsInternal(t.Name) {
 		return policyError(t, "partition count", partitions, maxPartitionsPolicy, limit)
 	}
 	return nil
@@ -53,7 +53,7 @@ func (d *draft) checkMinISRPolicy(t *metadata.Topic, from, to int) error {
 }
 
 func (d *draft) checkMinimum(rule string, t *metadata.Topic, property string, from, to int) error {
-	if to >= from || d.hasCoordinator(t.Name) {
+	if to >= from || metadata.IsInternal(t.Name) {
 		return nil
 	}
 	if limit := d.brokerConfig().Int(rule); limit > 1 && int64(to) < limit { // 1 turns the policy off

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
@@ -22,8 +21,7 @@ import (
 //     INVALID_REQUEST while the broker is the only replica with all committed records of
 //     a partition. The operator can delete that topic, or reassign the partition and run
 //     an unclean election.
-//   - If the broker's defaults keep the most, the cluster retains them. Below LevelClusterDefaults it cannot, so the
-//     request is INVALID_REQUEST if records would be deleted.
+//   - If the broker's defaults keep the most, the cluster retains them.
 //   - The broker stays in the replica lists until its partitions are reassigned.
 
 func init() { handle((*Controller).UnregisterBroker) }
@@ -55,12 +53,6 @@ func (c *Controller) unregisterSafely(s *sequence, node metadata.NodeID) ([]impa
 	s.prepend(retained...)
 	s.applyToImage(s.records...)
 	effects := c.defaultsEffects(before, s.image, now)
-	for _, e := range effects {
-		if e.Kind == impact.Unreadable && e.Setting != "" {
-			return nil, advice.Errorf("%w: without the static defaults of broker %d, %v; to keep them, first run `pawl cluster config %v`, or else set the value that you want",
-				metadata.ErrInvalidRequest, node, e, keepDefault(e))
-		}
-	}
 	if len(retained) > 0 {
 		const note = "the cluster keeps the retention of node %d, which is longer than that of the others; see pawl cluster health"
 		effects = append(effects, impact.Effect{Reason: fmt.Sprintf(note, node)})

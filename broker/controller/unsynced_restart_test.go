@@ -45,7 +45,7 @@ func TestRestartIsJudgedByTheFlushSettingOfTheCrashedProcess(t *testing.T) {
 		"both nodes had fsync":         {[2]string{"fsync", "fsync"}, [2]string{"fsync", "fsync"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newDefaultsCluster(t, metadata.NewestLevel)
+			c := newDefaultsCluster(t)
 			nodes := []metadata.NodeID{5, 6}
 			for i, node := range nodes {
 				c.crashAndStart(node, tc.before[i])
@@ -69,7 +69,7 @@ func TestRestartIsJudgedByTheFlushSettingOfTheCrashedProcess(t *testing.T) {
 }
 
 func TestNodeWhoseFlushSettingHadNoEffectIsTrusted(t *testing.T) {
-	c := newDefaultsCluster(t, metadata.NewestLevel)
+	c := newDefaultsCluster(t)
 	c.crashAndStart(5, "fsync")
 	c.crashAndStart(6, "os")
 	only := []metadata.NodeID{6}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,7 +8,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 // UpdateFeatures
@@ -22,8 +20,7 @@ import (
 //     running and supports it. Otherwise the error is INVALID_UPDATE_VERSION and
 //     its message names the nodes. Kafka trusts the registration of a stopped
 //     broker.
-//   - A topic named __share_group_state or __pawl_schemas blocks the level that enables its coordinator.
-//   - Kafka's features follow pawl.version, and cannot be changed on their own.
+//   - Kafka's features cannot be changed.
 //   - A downgrade, an unknown feature or an unknown upgrade type is
 //     INVALID_UPDATE_VERSION. Asking for the current level succeeds.
 //   - Naming pawl.version twice is INVALID_REQUEST.
@@ -46,10 +43,9 @@ func (c *Controller) UpdateFeatures(image metadata.Image, req *kmsg.UpdateFeatur
 	level, err := requestedLevel(req, image.FeatureLevel())
 	var records []metadata.Record
 	if err == nil && level > image.FeatureLevel() {
-		err = cmp.Or(checkSupport(level, nodes), checkReservedTopic(image, level))
+		err = checkSupport(level, nodes)
 		if err == nil && !req.ValidateOnly {
 			records = c.RaiseLevel(image, level)
-			records = append(records, applied(image, records...).RetainDefaults(image)...)
 		}
 	}
 	return Result{Records: records, Response: updateFeaturesResponse(req, err)}
@@ -64,7 +60,10 @@ func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLev
 		switch {
 		case req.Version >= 1 && (update.UpgradeType < upgradeTypeUpgrade || update.UpgradeType > upgradeTypeUnsafeDowngrade):
 			return 0, fmt.Errorf("%w: unknown upgrade type %d", metadata.ErrInvalidUpdateVersion, update.UpgradeType)
-		case update.Feature != metadata.FeatureName: // checked below, once the level is known
+		case update.Feature != metadata.FeatureName:
+			if err := checkKafkaFeature(update.Feature, update.MaxVersionLevel); err != nil {
+				return 0, err
+			}
 		case seen:
 			return 0, fmt.Errorf("%w: %s occurs more than once", metadata.ErrInvalidRequest, update.Feature)
 		case requested < current:
@@ -73,16 +72,6 @@ func requestedLevel(req *kmsg.UpdateFeaturesRequest, current metadata.FeatureLev
 		default:
 			level = requested
 			seen = true
-		}
-	}
-	for _, update := range req.FeatureUpdates {
-		// The request may name one of Kafka's features only with the level that it has at the new
-		// pawl.version.
-		if update.Feature == metadata.FeatureName {
-			continue
-		}
-		if err := checkKafkaFeature(update.Feature, update.MaxVersionLevel, level); err != nil {
-			return 0, err
 		}
 	}
 	return level, nil
@@ -104,23 +93,6 @@ func checkSupport(level metadata.FeatureLevel, nodes []NodeSupport) error {
 	}
 	return fmt.Errorf("%w: %s cannot be raised to %d: %s",
 		metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, strings.Join(blockers, "; "))
-}
-
-// checkReservedTopic returns an error if raising the level would make a coordinator use a user's topic.
-func checkReservedTopic(image metadata.Image, level metadata.FeatureLevel) error {
-	check := func(topic string, reservedFrom metadata.FeatureLevel, subject string) error {
-		_, exists := image.Topic(topic)
-		becomesReserved := image.FeatureLevel() < reservedFrom && level >= reservedFrom
-		if !exists || !becomesReserved {
-			return nil
-		}
-		return advice.Errorf("%w: %s cannot be raised to %d: %s the name of topic %s; copy the records that you need, then run `pawl topic delete %[5]s --force`",
-			metadata.ErrInvalidUpdateVersion, metadata.FeatureName, level, subject, topic)
-	}
-	return cmp.Or(
-		check(metadata.ShareGroupState, metadata.LevelQueues, "share groups need"),
-		check(metadata.Schemas, metadata.LevelSchemas, "the schema registry needs"),
-	)
 }
 
 // updateFeaturesResponse reports an error at the top level only, which clients

@@ -1,6 +1,6 @@
 // Package fetcher sends a follower's Fetch requests. It keeps one fetch session
-// per leader, on which the leader streams records (stream.go). Below the feature level
-// for that, and to open a session, it has one long-polling Fetch in flight. Its cost is
+// per leader, on which the leader streams records (stream.go). To open
+// a session, it has one long-polling Fetch in flight. Its cost is
 // proportional to the partitions that change, so idle partitions are free.
 //
 // The caller passes a Follow whenever a partition's fetch position changes, and
@@ -105,7 +105,7 @@ type Follow struct {
 	HighWatermark    record.Offset
 	Paused           bool // do not fetch until the next Follow
 	// Throttled asks the leader for its offsets, but for records only if commits wait for this follower. The request
-	// says so by the bitwise complement of the partition's size limit, which needs metadata.LevelGuards.
+	// says so by the bitwise complement of the partition's size limit.
 	Throttled bool
 	// Backlogged asks for no more records until the next Follow, but takes those that are under way.
 	Backlogged bool
@@ -161,7 +161,6 @@ type Fetcher struct {
 	retries     clock.Deadlines[*partitionState] // when the backoffs of failed partitions end
 	lastSeq     uint64                           // the number of the latest call
 	responses   uint64                           // the number of the latest response
-	streaming   bool                             // see SetStreaming
 
 	Stats Stats
 }

@@ -140,7 +140,7 @@ func (l *leaderState) fetch(f *Fetcher, now clock.Instant, out *Out) {
 	f.Stats.Fetches++
 	f.Stats.Named += int64(b.listed)
 	f.Stats.Forgotten += int64(b.forgotten)
-	if f.streaming && l.mayStream && !l.fullFetch {
+	if l.mayStream && !l.fullFetch {
 		l.sendStreaming(f, req, now, out)
 	} else {
 		l.inFlightSeq = f.sendRequest(l.node, req, out)

@@ -42,9 +42,6 @@ type streamCall struct {
 	windowBytes       int64         // likewise, of the window
 }
 
-// SetStreaming sets whether all leaders can stream.
-func (f *Fetcher) SetStreaming(enabled bool) { f.streaming = enabled }
-
 // nextRenewal returns when a stream is due to be replaced.
 func (l *leaderState) nextRenewal() clock.Instant {
 	switch {

@@ -77,7 +77,6 @@ func TestMemberTimeoutsStartAfterTheFormerCoordinatorsLease(t *testing.T) {
 			cfg.InitialDelay = 0
 			c := testCoordinator{coordinationtest.New(Definition(cfg, rand.New(rand.NewPCG(1, 2))))}
 			cluster := coordinationtest.Cluster{Hosts: []*coordinationtest.Host{c.Host}}
-			cluster.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelQueues})
 			cluster.Grow("t", 2)
 			cluster.Grow(metadata.ConsumerOffsets, 1)
 			test.join(c, "a")

@@ -141,8 +141,6 @@ type Status struct {
 	Notifier   int32 `json:"notifier"`   // the node that sends notifications, or -1
 	// Quorum identifies the node's metadata quorum. It is 0 if the node has joined none.
 	Quorum uint64 `json:"quorum,omitempty,string"`
-	// Partial is set if the feature level is too low for reports from other nodes.
-	Partial bool `json:"partial,omitempty"`
 	// Ready is set if clients should be sent to this node.
 	Ready      bool   `json:"ready"`
 	Nodes      []Node `json:"nodes"`

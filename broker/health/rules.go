@@ -152,7 +152,7 @@ func DefaultRules() []Rule {
 		{Kind: MirrorErrors, Notice: true, ForMs: minute, Doc: "the requests of a cluster link are failing"},
 		{Kind: MirrorLag, Notice: true, ForMs: minute, Threshold: 60, Unit: "seconds", Doc: "a mirror has been behind its source for longer than the threshold"},
 		{Kind: MirrorIncomplete, Notice: true, Doc: "a cluster link lacks records, offsets, topics or schemas of its source"},
-		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered or suspended retention will delete records when its wait has passed"},
+		{Kind: RetentionHeld, Notice: true, ForMs: minute, Doc: "a lowered or suspended retention will delete records when its hold ends"},
 		// A notice, so that a rolling restart that changes a setting can wait for health after each node.
 		{Kind: DefaultsDiffer, Notice: true, ForMs: 15 * minute, Doc: "a setting that affects stored data or access differs between nodes"},
 		{Kind: SettingInactive, Notice: true, ForMs: 60 * minute, Doc: "a static setting has no effect yet"},

@@ -103,7 +103,7 @@ func TestOldEncodingsAreRead(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(Encode(everyRecord))
 	f.Add(Encode([]Record{
-		&SetFeatureLevel{LevelLinks}, &Link{ID: 1, Name: "l", State: LinkActive, Spec: []byte("{}"), Secret: make([]byte, 300)},
+		&SetFeatureLevel{14}, &Link{ID: 1, Name: "l", State: LinkActive, Spec: []byte("{}"), Secret: make([]byte, 300)},
 		&AddTopic{ID: TopicID{1}, Name: "m"}, &Partition{Topic: TopicID{1}, Replicas: []NodeID{1}, Leader: NoNode},
 		&Mirror{Topic: TopicID{1}, Link: 1, State: MirrorActive, Local: []string{"retention.ms"}},
 		&MirrorCheckpoint{Topic: TopicID{1}, Version: 1, Data: []byte{1}}, ReleaseRecord(1, "n"), &LinkEpoch{1, 1, LinkPaused},

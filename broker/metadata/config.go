@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -56,9 +55,7 @@ type ConfigDef struct {
 	Unsupported bool
 	// Hidden settings, which Kafka 4 does not list either, are described only if set.
 	Hidden bool
-	// Level is the feature level from which clients may set it. Zero means any.
-	Level FeatureLevel
-	Doc   string
+	Doc    string
 	// Traits says how backups, cluster links, previews and dead letters treat a topic setting.
 	Traits setting.Traits
 	// agreement applies to a broker setting or, in the row of a topic setting, to its broker default.
@@ -106,16 +103,6 @@ func (d *ConfigDef) Validate(value string) error {
 	return nil
 }
 
-// checkLevel rejects a setting if the cluster's feature level is below d.Level, because a node of an older
-// release would ignore it. A level of zero means that the cluster's level is not known, as for the static
-// configuration, and allows everything.
-func (d *ConfigDef) checkLevel(level FeatureLevel) error {
-	if level != 0 && level < d.Level {
-		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", ErrInvalidConfig, d.Name, FeatureName, d.Level)
-	}
-	return nil
-}
-
 // unsupported defines a setting that is accepted only at its default.
 func unsupported(name string, t ConfigType, defaultValue, reason string) *ConfigDef {
 	return &ConfigDef{Name: name, Type: t, Default: defaultValue, Null: defaultValue == "", Unsupported: true, Hidden: true, ReadOnly: true, Doc: reason}
@@ -148,13 +135,13 @@ func findConfig(table []*ConfigDef, name string) (*ConfigDef, bool) {
 // validateConfigs validates the settings of a resource against the definitions in table, and returns them
 // sorted by name. If a name is repeated, the last value wins. resource is the word for error messages, such
 // as "topic".
-func validateConfigs(resource string, table []*ConfigDef, configs []Config, level FeatureLevel) (sorted []Config, err error) {
+func validateConfigs(resource string, table []*ConfigDef, configs []Config) (sorted []Config, err error) {
 	for _, c := range configs {
 		def, ok := findConfig(table, c.Name)
 		if !ok {
 			return nil, unknownConfig(ErrInvalidConfig, resource, c.Name, table)
 		}
-		if err := cmp.Or(def.Validate(c.Value), def.checkLevel(level)); err != nil {
+		if err := def.Validate(c.Value); err != nil {
 			return nil, err
 		}
 		if i, found := slices.BinarySearchFunc(sorted, c, compareConfig); found {

@@ -28,8 +28,7 @@ type BrokerConfig struct {
 // ErrInvalidConfig that names the first unknown or invalid one. If a name is repeated,
 // the last value wins.
 func NewBrokerConfig(static []Config) (BrokerConfig, error) {
-	const unknownLevel = 0 // the cluster's feature level is not known at startup, and so restricts nothing
-	sorted, err := validateConfigs("broker", brokerConfigs, static, unknownLevel)
+	sorted, err := validateConfigs("broker", brokerConfigs, static)
 	return BrokerConfig{static: sorted}, err
 }
 

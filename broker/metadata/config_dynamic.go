@@ -81,12 +81,3 @@ func listenerSpelling(name string) string {
 func isListenerConfig(name string) bool {
 	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") || name == "principal.builder.class"
 }
-
-// CheckBrokerConfigLevel returns an ErrInvalidConfig if a broker setting cannot be set
-// dynamically at the image's feature level.
-func (m Image) CheckBrokerConfigLevel(name string) error {
-	if d, ok := findAlterable(name); ok {
-		return d.checkLevel(m.FeatureLevel())
-	}
-	return nil
-}

@@ -139,10 +139,3 @@ func TestIgnoredHostConfigIsDescribedOnceSet(t *testing.T) {
 		t.Errorf("once it is set: %q", got)
 	}
 }
-
-func TestListenerSettingsNeedTheirLevel(t *testing.T) {
-	err := Image{featureLevel: LevelDelegation - 1}.CheckBrokerConfigLevel("listener.name.a.ssl.key.password")
-	if !errors.Is(err, ErrInvalidConfig) {
-		t.Errorf("got %v", err)
-	}
-}

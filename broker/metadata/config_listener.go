@@ -29,7 +29,7 @@ func ListenerConfig(name string) *ConfigDef {
 	if !ok || listener == "" {
 		return nil
 	}
-	d := &ConfigDef{Name: name, Type: base.Type, Null: true, Sensitive: base.Sensitive, Level: LevelDelegation, Doc: base.Doc}
+	d := &ConfigDef{Name: name, Type: base.Type, Null: true, Sensitive: base.Sensitive, Doc: base.Doc}
 	switch {
 	case key == "max.connections", key == "max.connection.creation.rate":
 		d.Check = atLeast(1)

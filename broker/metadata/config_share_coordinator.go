@@ -58,14 +58,13 @@ var shareCoordinatorConfigs = slices.Concat(
 )
 
 // shareMembershipConfigs are the group settings for the membership of a share group.
-// Clients may set them once the cluster has the feature level LevelQueues.
 var shareMembershipConfigs = []*ConfigDef{
 	{Name: "share.assignment.interval.ms", Type: IntConfig, Default: "1000", Check: atLeast(0), Inherits: inheritsFrom("group.share.assignment.interval.ms"),
-		Level: LevelQueues, Doc: "Shortest time between two assignments of a share group, in milliseconds. Members that join in between share the next one."},
+		Doc: "Shortest time between two assignments of a share group, in milliseconds. Members that join in between share the next one."},
 	{Name: "share.assignor.offload.enable", Type: BooleanConfig, Default: "true", Inherits: inheritsFrom("group.share.assignor.offload.enable"),
-		Level: LevelQueues, Inert: true, Hidden: true, Doc: noThreadPools},
+		Inert: true, Hidden: true, Doc: noThreadPools},
 	{Name: "share.heartbeat.interval.ms", Type: IntConfig, Default: "5000", Check: atLeast(1), Inherits: inheritsFrom("group.share.heartbeat.interval.ms"),
-		Level: LevelQueues, Doc: "Heartbeat interval of a share group, in milliseconds."},
+		Doc: "Heartbeat interval of a share group, in milliseconds."},
 	{Name: "share.session.timeout.ms", Type: IntConfig, Default: "45000", Check: atLeast(1), Inherits: inheritsFrom("group.share.session.timeout.ms"),
-		Level: LevelQueues, Doc: "Session timeout of a share group, in milliseconds. It applies from each member's next heartbeat."},
+		Doc: "Session timeout of a share group, in milliseconds. It applies from each member's next heartbeat."},
 }

@@ -29,11 +29,9 @@ var streamsGroupConfigs = withStreamsDefaults([]*ConfigDef{
 		Doc: "Interval at which members report the changelog offsets of their tasks, in milliseconds."},
 })
 
-// withStreamsDefaults links each group setting to the broker setting that gives its default. Clients may set it only
-// from LevelQueues, the feature level that enables streams groups.
+// withStreamsDefaults links each group setting to the broker setting that gives its default.
 func withStreamsDefaults(defs []*ConfigDef) []*ConfigDef {
 	for _, d := range defs {
-		d.Level = LevelQueues
 		if d.Inherits == nil {
 			d.Inherits = inheritsFrom("group." + d.Name)
 		}

@@ -23,17 +23,17 @@ var tieringBrokerConfigs = []*ConfigDef{
 	{Name: "log.local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Doc: "Default of the topic setting local.retention.ms."},
 	{Name: "log.remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1), Doc: "Default of the topic setting remote.copy.lag.bytes."},
 	{Name: "log.remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1), Doc: "Default of the topic setting remote.copy.lag.ms."},
-	{Name: "pawl.remote.cache.bytes", Type: LongConfig, Default: "268435456", Check: between(1, 1<<40), Level: LevelObjectStorage,
+	{Name: "pawl.remote.cache.bytes", Type: LongConfig, Default: "268435456", Check: between(1, 1<<40),
 		Doc: "Memory for records that were read from the object store, in bytes. The cache always has room for one chunk."},
-	{Name: "pawl.remote.chunk.bytes", Type: IntConfig, Default: "4194304", Check: between(1, 64<<20), Level: LevelObjectStorage,
+	{Name: "pawl.remote.chunk.bytes", Type: IntConfig, Default: "4194304", Check: between(1, 64<<20),
 		Doc: "Size of the ranges in which new objects will be read and verified, in bytes."},
-	{Name: "pawl.remote.manifest.objects", Type: IntConfig, Default: "32", Check: between(2, 64), Level: LevelObjectStorage,
+	{Name: "pawl.remote.manifest.objects", Type: IntConfig, Default: "32", Check: between(2, 64),
 		Doc: "Number of a partition's oldest objects that are moved from the cluster metadata to one manifest in the object store."},
-	{Name: "pawl.remote.object.bytes", Type: IntConfig, Default: "33554432", Check: between(1, 1<<30), Level: LevelObjectStorage,
+	{Name: "pawl.remote.object.bytes", Type: IntConfig, Default: "33554432", Check: between(1, 1<<30),
 		Doc: "Most bytes of record batches in one object. Larger segments are split. An upload holds its object in memory."},
-	{Name: "pawl.remote.prefetch.bytes", Type: LongConfig, Default: "16777216", Check: between(0, 1<<30), Level: LevelObjectStorage,
+	{Name: "pawl.remote.prefetch.bytes", Type: LongConfig, Default: "16777216", Check: between(0, 1<<30),
 		Doc: "How far the object store is read ahead of a consumer, in bytes."},
-	{Name: "pawl.remote.sweep.interval.ms", Type: LongConfig, Default: "21600000", Check: between(10, 1<<40), Level: LevelObjectStorage,
+	{Name: "pawl.remote.sweep.interval.ms", Type: LongConfig, Default: "21600000", Check: between(10, 1<<40),
 		Doc: "Interval between searches for objects that interrupted uploads and deletions have left behind, in milliseconds."},
 	{Name: "remote.list.offsets.request.timeout.ms", Type: LongConfig, Default: "30000", Check: atLeast(1),
 		Doc: "How long a ListOffsets request without a timeout of its own waits for the object store, in milliseconds."},
@@ -115,8 +115,6 @@ func CheckTiering(topic string, before, after []Config, b BrokerConfig) error {
 			ErrInvalidConfig, tieredConfig)
 	case !tiered:
 		return nil
-	case b.featureLevel < LevelObjectStorage:
-		return fmt.Errorf("%w: %s needs %s %d; see pawl cluster upgrade", ErrInvalidConfig, tieredConfig, FeatureName, LevelObjectStorage)
 	case !wasTiered && !b.RemoteStorageEnabled():
 		return fmt.Errorf("%w: %s needs an object store; set remote.log.storage.system.enable=true and pawl.remote.url on every node",
 			ErrInvalidConfig, tieredConfig)

@@ -25,8 +25,7 @@ const (
 //
 // Inherits names the broker settings that supply the value if the topic has none. An Inert setting is
 // accepted but has no effect, and its Doc gives the reason. An unsupported one is accepted only at its
-// default. A Hidden one is described to clients only if it is set. Level is the feature level that the cluster
-// needs before clients may set it. A setting that has an effect needs Traits and, if it inherits, an agreement.
+// default. A Hidden one is described to clients only if it is set. A setting that has an effect needs Traits and, if it inherits, an agreement.
 var topicConfigs = []*ConfigDef{
 	{Name: "cleanup.policy", Type: ListConfig, Default: "delete", Check: checkCleanupPolicy, Inherits: inheritsFrom("log.cleanup.policy"),
 		agreement: agreement{sharedRetained, commonPolicies, ControllerRole}, Traits: setting.Traits{Copy: setting.CopyPinned, DeadLetters: setting.OtherLimit,
@@ -48,34 +47,34 @@ var topicConfigs = []*ConfigDef{
 	{Name: "compression.zstd.level", Type: IntConfig, Default: "3", Check: between(-131072, 22), Inherits: inheritsFrom("compression.zstd.level"),
 		agreement: perNode, Traits: setting.Neutral,
 		Doc: "Level for compression.type=zstd: -131072 to 22. The encoder has four settings: below 3, 3 to 5, 6 to 9, and 10 or more."},
-	{Name: "confluent.key.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelSchemas,
+	{Name: "confluent.key.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true,
 		Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.LimitsContent, Risks: setting.NoRisks},
 		Doc:    "Whether a produced batch is rejected unless each key is null or matches a schema that is registered under the subject TOPIC-key."},
-	{Name: "confluent.key.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true, Level: LevelSchemas,
+	{Name: "confluent.key.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true,
 		Traits: setting.Neutral,
 		Doc:    "How key validation names the subject. Only the default, which gives TOPIC-key, is accepted."},
-	{Name: "confluent.value.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelSchemas,
+	{Name: "confluent.value.schema.validation", Type: BooleanConfig, Default: "false", Hidden: true,
 		Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.LimitsContent, Risks: setting.NoRisks},
 		Doc:    "Whether a produced batch is rejected unless each value is null or matches a schema that is registered under the subject TOPIC-value."},
-	{Name: "confluent.value.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true, Level: LevelSchemas,
+	{Name: "confluent.value.subject.name.strategy", Type: StringConfig, Default: topicNameStrategy, Check: oneOf(topicNameStrategy), Hidden: true,
 		Traits: setting.Neutral,
 		Doc:    "How value validation names the subject. Only the default, which gives TOPIC-value, is accepted."},
 	{Name: "delete.retention.ms", Type: LongConfig, Default: "86400000", Check: atLeast(0), Inherits: inheritsFrom("log.cleaner.delete.retention.ms"),
 		agreement: agreement{sharedRetained, longerLimit, ControllerRole}, Traits: setting.Traits{Copy: setting.CopyInherited, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Deletes, When: setting.Lowered, Policy: "compact", Text: "deletes tombstones sooner"}}},
 		Doc: "How long a tombstone is kept after it was first compacted, in milliseconds."},
-	{Name: "errors.deadletterqueue.group.enable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility,
+	{Name: "errors.deadletterqueue.group.enable", Type: BooleanConfig, Default: "false",
 		Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.OtherLimit, Risks: setting.NoRisks},
 		Doc:    "Whether share groups may write their dead letters to the topic."},
 	{Name: "file.delete.delay.ms", Type: LongConfig, Default: "60000", Check: atLeast(0), Inherits: inheritsFrom("log.segment.delete.delay.ms"),
 		agreement: perNode, Traits: setting.Neutral,
 		Doc: "Longest time a deleted segment stays on disk, in milliseconds, up to a day. It is removed at once when space is low."},
 	{Name: "flush.messages", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: inheritsFrom("log.flush.interval.messages"),
-		agreement: agreement{sharedAtLevel, shorterLimit, ControllerRole}, Traits: setting.Neutral,
+		agreement: agreement{shared, shorterLimit, ControllerRole}, Traits: setting.Neutral,
 		Doc: "With pawl.flush=os, the number of records after which a partition is synced."},
 	{Name: "flush.ms", Type: LongConfig, Default: maxLong, Check: atLeast(0),
 		Inherits:  []Synonym{{Name: "log.flush.interval.ms"}, {Name: "log.flush.scheduler.interval.ms"}},
-		agreement: agreement{sharedAtLevel, shorterLimit, ControllerRole}, Traits: setting.Neutral,
+		agreement: agreement{shared, shorterLimit, ControllerRole}, Traits: setting.Neutral,
 		Doc: "With pawl.flush=os, the longest time before a record is synced, in milliseconds."},
 	{Name: "follower.replication.throttled.replicas", Type: ListConfig, Check: checkThrottledReplicas,
 		Traits: setting.Traits{Copy: setting.CopyNever, DeadLetters: setting.NoLimit, Risks: setting.NoRisks},
@@ -87,16 +86,16 @@ var topicConfigs = []*ConfigDef{
 		Traits: setting.Traits{Copy: setting.CopyNever, DeadLetters: setting.NoLimit, Risks: setting.NoRisks},
 		Doc:    "Replicas throttled on the leader, as partition:broker, or * for all."},
 	{Name: "local.retention.bytes", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.bytes"),
-		agreement: agreement{sharedAtLevel, longerLimit, ControllerRole}, Traits: setting.Neutral,
+		agreement: agreement{shared, longerLimit, ControllerRole}, Traits: setting.Neutral,
 		Doc: "Size above which a tiered partition deletes its oldest uploaded segments from disk, in bytes; -1 for no limit, and -2 for retention.bytes."},
 	{Name: "local.retention.ms", Type: LongConfig, Default: "-2", Check: atLeast(-2), Inherits: inheritsFrom("log.local.retention.ms"),
-		agreement: agreement{sharedAtLevel, longerLimit, ControllerRole}, Traits: setting.Neutral,
+		agreement: agreement{shared, longerLimit, ControllerRole}, Traits: setting.Neutral,
 		Doc: "Age of its newest record at which an uploaded segment is deleted from disk, in milliseconds; -1 for no limit, and -2 for retention.ms."},
 	{Name: "max.compaction.lag.ms", Type: LongConfig, Default: maxLong, Check: atLeast(1), Inherits: inheritsFrom("log.cleaner.max.compaction.lag.ms"),
 		agreement: agreement{sharedRetained, longerLimit, ControllerRole}, Traits: setting.Traits{Copy: setting.CopyInherited, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Deletes, When: setting.Lowered, Policy: "compact", Text: "deletes overwritten records sooner"}}},
 		Doc: "Age at which a record is compacted regardless of the dirty ratio, in milliseconds."},
-	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes), Level: LevelCompatibility,
+	{Name: "max.decompressed.message.bytes", Type: IntConfig, Default: "2147483639", Check: between(1, unlimitedRecordBytes),
 		Inherits:  inheritsFrom("max.decompressed.message.bytes"),
 		agreement: perNode, Traits: setting.Traits{Copy: setting.CopyInherited, DeadLetters: setting.LimitsPayloadBytes,
 			Risks: []setting.Risk{{Harm: setting.Rejects, When: setting.Below(1024), Text: "rejects every compressed batch with a larger record"}}},
@@ -105,9 +104,9 @@ var topicConfigs = []*ConfigDef{
 		agreement: agreement{notShared, longerLimit, ControllerRole}, Traits: setting.Traits{Copy: setting.CopyInherited, DeadLetters: setting.LimitsBatchBytes,
 			Risks: []setting.Risk{{Harm: setting.Rejects, When: setting.Below(1024), Text: "rejects every larger batch, and drops the payload of a larger dead letter"}}},
 		Doc: "Maximum size of a record batch as it is produced and as it is stored, in bytes."},
-	{Name: "message.downconversion.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true, Level: LevelCompatibility,
+	{Name: "message.downconversion.enable", Type: BooleanConfig, Default: "true", Inert: true, Hidden: true,
 		Doc: oneMessageFormat},
-	{Name: "message.format.version", Type: StringConfig, Default: "3.0-IV1", Inert: true, Hidden: true, Level: LevelCompatibility,
+	{Name: "message.format.version", Type: StringConfig, Default: "3.0-IV1", Inert: true, Hidden: true,
 		Doc: oneMessageFormat},
 	{Name: "message.timestamp.after.max.ms", Type: LongConfig, Default: "3600000", Check: atLeast(0),
 		Inherits:  inheritsFrom("log.message.timestamp.after.max.ms"),
@@ -131,21 +130,21 @@ var topicConfigs = []*ConfigDef{
 			Risks: []setting.Risk{{Harm: setting.Deletes, When: setting.Lowered, Policy: "compact", Text: "deletes overwritten records sooner"}}},
 		Doc: "Minimum age of a record before it is compacted, in milliseconds."},
 	{Name: "min.insync.replicas", Type: IntConfig, Default: "1", Check: atLeast(1), Inherits: inheritsFrom("min.insync.replicas"),
-		agreement: agreement{sharedAtLevel, longerLimit, ""}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.OtherLimit,
+		agreement: agreement{shared, longerLimit, ""}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.OtherLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Lowered, Text: "can lose acknowledged records when fewer nodes fail"}}},
 		Doc: "Minimum ISR size for a produce with acks=all, capped at the replication factor. Unless it is set, it is 2 in a partition with three or more replicas, and otherwise 1."},
-	{Name: CommitConfig, Type: StringConfig, Default: "isr", Check: oneOf("isr", "quorum"), Inherits: inheritsFrom(CommitConfig), Level: LevelQuorumCommit,
-		agreement: agreement{sharedAtLevel, preferring("isr"), ControllerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
+	{Name: CommitConfig, Type: StringConfig, Default: "isr", Check: oneOf("isr", "quorum"), Inherits: inheritsFrom(CommitConfig),
+		agreement: agreement{shared, preferring("isr"), ControllerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Gains("quorum"), Text: "can lose acknowledged records when a majority of the replicas lose their disks, instead of all"}}},
 		Doc: "Which replicas must have a record before it commits: the whole ISR, as in Kafka (isr), or a majority of the replicas, and at least min.insync.replicas (quorum). With quorum, one slow follower of two does not slow writes."},
 	{Name: "pawl.flush", Type: StringConfig, Default: "fsync", Check: oneOf("fsync", "os"), Inherits: inheritsFrom("pawl.flush"),
-		agreement: agreement{sharedAtLevel, preferring("fsync"), ControllerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
+		agreement: agreement{shared, preferring("fsync"), ControllerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Gains("os"), Text: "can lose acknowledged records in a power failure"}}},
 		Doc: "When a replica acknowledges a write: after fsync (fsync), or once it is in the page cache, as in Kafka (os). With os, a power failure can lose acknowledged records."},
-	{Name: RestoreIDConfig, Type: StringConfig, Hidden: true, Level: LevelObjectStorage,
+	{Name: RestoreIDConfig, Type: StringConfig, Hidden: true,
 		Traits: setting.Traits{Copy: setting.CopyNever, DeadLetters: setting.NoLimit, Risks: setting.NoRisks},
 		Doc:    "The backup from which pawl backup restore has created the topic. A repeated restore recognizes its own topics by it."},
-	{Name: RestorePendingConfig, Type: BooleanConfig, Default: "false", Hidden: true, Level: LevelObjectStorage,
+	{Name: RestorePendingConfig, Type: BooleanConfig, Default: "false", Hidden: true,
 		Traits: setting.Traits{Copy: setting.CopyNever, DeadLetters: setting.OtherLimit,
 			Risks: []setting.Risk{
 				{Harm: setting.Deletes, When: setting.Loses("true"), Text: "starts retention and compaction in a topic that is being restored"},
@@ -155,14 +154,14 @@ var topicConfigs = []*ConfigDef{
 	{Name: "preallocate", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("log.preallocate"), Inert: true,
 		Doc: ownStorageFormat},
 	{Name: "remote.copy.lag.bytes", Type: LongConfig, Default: "-1", Check: atLeast(-1),
-		Inherits: inheritsFrom("log.remote.copy.lag.bytes"), Level: LevelCompatibility, agreement: perNode, Traits: setting.Neutral,
+		Inherits: inheritsFrom("log.remote.copy.lag.bytes"), agreement: perNode, Traits: setting.Neutral,
 		Doc: "A sealed segment is uploaded once this many bytes follow it, or remote.copy.lag.ms has passed; -1 for the local retention."},
 	{Name: "remote.copy.lag.ms", Type: LongConfig, Default: "0", Check: atLeast(-1),
-		Inherits: inheritsFrom("log.remote.copy.lag.ms"), Level: LevelCompatibility, agreement: perNode, Traits: setting.Neutral,
+		Inherits: inheritsFrom("log.remote.copy.lag.ms"), agreement: perNode, Traits: setting.Neutral,
 		Doc: "A sealed segment is uploaded once its newest record is this old, in milliseconds, or remote.copy.lag.bytes follow it; -1 for the local retention."},
-	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility, Traits: setting.Neutral,
+	{Name: "remote.log.copy.disable", Type: BooleanConfig, Default: "false", Traits: setting.Neutral,
 		Doc: "Whether a tiered topic stops uploading. Its objects stay readable until they expire."},
-	{Name: "remote.log.delete.on.disable", Type: BooleanConfig, Default: "false", Level: LevelCompatibility, Traits: setting.Neutral,
+	{Name: "remote.log.delete.on.disable", Type: BooleanConfig, Default: "false", Traits: setting.Neutral,
 		Doc: "Must be true to disable remote.storage.enable, which deletes the uploaded records."},
 	{Name: "remote.storage.enable", Type: BooleanConfig, Default: "false",
 		Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
@@ -189,7 +188,7 @@ var topicConfigs = []*ConfigDef{
 		Inherits: []Synonym{{Name: "log.roll.ms"}, {Name: "log.roll.hours", Scale: millisPerHour}}, agreement: perNode, Traits: setting.Neutral,
 		Doc: "Time after which the log rolls to a new segment, in milliseconds."},
 	{Name: "unclean.leader.election.enable", Type: BooleanConfig, Default: "false", Inherits: inheritsFrom("unclean.leader.election.enable"),
-		agreement: agreement{sharedAlways, preferring("false"), BrokerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
+		agreement: agreement{shared, preferring("false"), BrokerRole}, Traits: setting.Traits{Copy: setting.CopyOverride, DeadLetters: setting.NoLimit,
 			Risks: []setting.Risk{{Harm: setting.Endangers, When: setting.Gains("true"), Text: "can lose committed records in an election"}}},
 		Doc: "Whether an out-of-sync replica may be elected leader as a last resort, which can lose committed records."},
 }
@@ -218,7 +217,7 @@ func TopicConfigs() []*ConfigDef { return topicConfigs }
 // ValidateTopicConfigs returns configs sorted by name, or an ErrInvalidConfig that names the first
 // unknown or invalid one. If a name is repeated, the last value wins.
 func ValidateTopicConfigs(configs []Config, b BrokerConfig) ([]Config, error) {
-	sorted, err := validateConfigs("topic", topicConfigs, configs, b.featureLevel)
+	sorted, err := validateConfigs("topic", topicConfigs, configs)
 	if err != nil {
 		return nil, err
 	}
@@ -287,21 +286,24 @@ type TopicConfig struct {
 	ValidateKeySchema   bool // confluent.key.schema.validation
 	ValidateValueSchema bool // confluent.value.schema.validation
 
+	CompactionHeld bool // by HoldConfig; records still need keys
+
 	Tiering Tiering
 }
 
 // Config returns the topic's effective configuration on a broker. An internal topic is always compacted and never
-// expires, even if it was created with other settings. That is not forced on __share_group_state and __pawl_schemas,
-// because users may have topics of those names below the feature levels LevelQueues and LevelSchemas. From those
-// levels on, the two cannot be given another cleanup policy anyway.
+// expires, even if it was created with other settings.
 func (t *Topic) Config(b BrokerConfig) TopicConfig {
 	c := TypedTopicConfig(t.Configs, b)
-	if IsInternal(t.Name) && t.Name != ShareGroupState && t.Name != Schemas {
+	if IsInternal(t.Name) {
 		c.Compact, c.Delete = true, false
 	}
 	retention := t.Trash.Held.Max(Retention{c.RetentionMillis, c.RetentionBytes})
 	c.RetentionMillis, c.RetentionBytes = retention.Millis, retention.Bytes
 	c.Mirrored = t.Mirror.ReadOnly()
+	if b.Bool(HoldConfig) && !IsInternal(t.Name) {
+		c.CompactionHeld, c.RetentionMillis, c.RetentionBytes = true, -1, -1
+	}
 	if t.Restoring() {
 		c.suspendCleanup()
 	}

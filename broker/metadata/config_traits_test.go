@@ -25,11 +25,9 @@ func omissions(d *ConfigDef) (found []string) {
 	report(inherits && d.agreement.sharing == 0, "agreement: say whether the nodes share its broker default, or give perNode")
 	report(!inherits && d.agreement.sharing != 0, "Inherits: an agreement needs a broker default")
 	report(!inherits && traits.Copy >= setting.CopyInherited, "Inherits: without a broker default, give setting.CopyOverride")
-	isNew := d.Level >= LevelDelegation
 	for _, source := range d.Inherits {
-		def, ok := findConfig(brokerConfigs, source.Name)
+		_, ok := findConfig(brokerConfigs, source.Name)
 		report(!ok, "Inherits: add the broker default to config_broker_table.go")
-		report(ok && isNew && def.Level != d.Level, "Level: the broker default needs the same one")
 	}
 	limitsBytes := traits.DeadLetters == setting.LimitsBatchBytes || traits.DeadLetters == setting.LimitsPayloadBytes
 	report(limitsBytes && d.Type != IntConfig, "Type: a limit in bytes is an IntConfig")
@@ -47,14 +45,6 @@ func TestEveryTopicSettingIsClassified(t *testing.T) {
 		for _, text := range omissions(d) {
 			t.Errorf("%s in config_topic.go: %s", d.Name, text)
 		}
-	}
-}
-
-func TestEveryTopicSettingHasItsLevel(t *testing.T) {
-	const released = 49 // the rows of release 0.6.0
-	below := slices.DeleteFunc(slices.Clone(topicConfigs), func(d *ConfigDef) bool { return d.Level >= LevelDelegation })
-	if len(below) != released {
-		t.Errorf("%d rows of config_topic.go have a released Level, want %d: give a new row the unreleased level", len(below), released)
 	}
 }
 
@@ -94,39 +84,37 @@ func TestReleasedDefaultsKeepTheirAgreement(t *testing.T) {
 	want := []row{
 		{"allow.everyone.if.no.acl.found", "", "", notShared},
 		{"authorizer.class.name", "", "", notShared},
-		{"default.replication.factor", "", "", sharedAtLevel},
+		{"default.replication.factor", "", "", shared},
 		{"delete.topic.enable", "", BrokerRole, notShared},
 		{"group.share.delivery.count.limit", "", ControllerRole, notShared},
 		{"log.cleaner.delete.retention.ms", "delete.retention.ms", ControllerRole, sharedRetained},
 		{"log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms", ControllerRole, sharedRetained},
 		{"log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms", ControllerRole, sharedRetained},
 		{"log.cleanup.policy", "cleanup.policy", ControllerRole, sharedRetained},
-		{"log.flush.interval.messages", "flush.messages", ControllerRole, sharedAtLevel},
-		{"log.flush.interval.ms", "flush.ms", ControllerRole, sharedAtLevel},
-		{"log.local.retention.bytes", "local.retention.bytes", ControllerRole, sharedAtLevel},
-		{"log.local.retention.ms", "local.retention.ms", ControllerRole, sharedAtLevel},
+		{"log.flush.interval.messages", "flush.messages", ControllerRole, shared},
+		{"log.flush.interval.ms", "flush.ms", ControllerRole, shared},
+		{"log.local.retention.bytes", "local.retention.bytes", ControllerRole, shared},
+		{"log.local.retention.ms", "local.retention.ms", ControllerRole, shared},
 		{"log.retention.bytes", "retention.bytes", ControllerRole, sharedRetained},
 		{"log.retention.ms", "retention.ms", ControllerRole, sharedRetained},
 		{"message.max.bytes", "max.message.bytes", ControllerRole, notShared},
-		{"min.insync.replicas", "min.insync.replicas", "", sharedAtLevel},
-		{"num.partitions", "", "", sharedAtLevel},
+		{"min.insync.replicas", "min.insync.replicas", "", shared},
+		{"num.partitions", "", "", shared},
 		{"offsets.retention.minutes", "", ControllerRole, sharedRetained},
-		{"pawl.commit", "pawl.commit", ControllerRole, sharedAtLevel},
-		{"pawl.flush", "pawl.flush", ControllerRole, sharedAtLevel},
-		{"pawl.topic.policy.max.partitions", "", "", sharedAtLevel},
-		{"pawl.topic.policy.min.insync.replicas", "", "", sharedAtLevel},
-		{"pawl.topic.policy.min.replication.factor", "", "", sharedAtLevel},
-		{"pawl.trash.retention.ms", "", "", sharedAlways},
+		{"pawl.commit", "pawl.commit", ControllerRole, shared},
+		{"pawl.flush", "pawl.flush", ControllerRole, shared},
+		{"pawl.topic.policy.max.partitions", "", "", shared},
+		{"pawl.topic.policy.min.insync.replicas", "", "", shared},
+		{"pawl.topic.policy.min.replication.factor", "", "", shared},
+		{"pawl.trash.retention.ms", "", "", shared},
 		{"producer.id.expiration.ms", "", ControllerRole, notShared},
 		{"super.users", "", "", notShared},
 		{"transactional.id.expiration.ms", "", ControllerRole, notShared},
-		{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, sharedAlways},
+		{"unclean.leader.election.enable", "unclean.leader.election.enable", BrokerRole, shared},
 	}
 	var got []row
 	for _, d := range dataDefaults {
-		if def, _ := findConfig(brokerConfigs, d.name); def.Level < LevelDelegation {
-			got = append(got, row{d.name, d.inheritor, d.unusedBy, d.sharing})
-		}
+		got = append(got, row{d.name, d.inheritor, d.unusedBy, d.sharing})
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the reported defaults are\n%v, want\n%v", got, want)

@@ -67,7 +67,7 @@ type Image struct {
 	groupConfigs tree[ConfigureGroup]   // likewise
 	tokens       tree[*DelegationToken] // likewise
 
-	defaults *clusterDefaults // nil below LevelClusterDefaults
+	defaults *clusterDefaults // nil until a broker has registered
 
 	links             tree[*Link]
 	linkOwners        tree[*LinkOwner]

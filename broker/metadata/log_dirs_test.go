@@ -29,7 +29,7 @@ func TestReplicaDirs(t *testing.T) {
 		t.Errorf("directories below their feature level: %v", err)
 	}
 
-	unassigned := apply(Image{}, &SetFeatureLevel{LevelLogDirs}, &AddTopic{ID: topic, Name: "t"}, partition(0, 1, 2), dirs)
+	unassigned := apply(Image{}, &AddTopic{ID: topic, Name: "t"}, partition(0, 1, 2), dirs)
 	assigned := apply(unassigned, &ReplicaDir{Node: 1, Topic: topic, Dir: second})
 	for name, c := range map[string]struct {
 		image Image

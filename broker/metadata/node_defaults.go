@@ -1,7 +1,7 @@
 package metadata
 
-// Each node reports the static settings that affect stored data, and the controller stores the reports. A node of
-// release 0.4.0 or older reports nothing. cluster_defaults.go resolves the reports to one value for the cluster.
+// Each node reports the static settings that affect stored data, and the controller stores the reports.
+// cluster_defaults.go resolves the reports to one value for the cluster.
 
 import (
 	"fmt"
@@ -15,9 +15,6 @@ const (
 	nodeDefaultsPrefix = "pawl.node.defaults."
 	// defaultsHeader begins a report, which is therefore never empty.
 	defaultsHeader = "defaults"
-	// FormerRoleMark ends the stored report of a node that has given up a role. All its values still count, because the
-	// cluster may have kept records for them. From LevelClusterDefaults on, retained defaults replace it.
-	FormerRoleMark = ";former.role"
 )
 
 // NodeDefaultsConfig names the config of ControllerStaticConfig that holds a node's DataDefaults.
@@ -46,8 +43,7 @@ type sharing int8
 const (
 	notCompared    sharing = iota + 1 // the nodes do not report their values
 	notShared                         // the values are only compared
-	sharedAtLevel                     // from LevelClusterDefaults on
-	sharedAlways                      // below that level too, but only among static values
+	shared                            // all nodes apply the safest value
 	sharedRetained                    // and it outlasts its node, because a lower value deletes data
 )
 
@@ -68,9 +64,6 @@ var dataDefaults = func() (list []dataDefault) {
 	slices.SortFunc(list, func(a, b dataDefault) int { return strings.Compare(a.name, b.name) }) //pawl:total-order the names differ
 	return list
 }()
-
-// reportedAtLevel has the settings that every report is known to cover only from LevelClusterDefaults on.
-var reportedAtLevel = []string{"log.flush.interval.messages", "log.flush.interval.ms", "num.partitions", superUsersConfig}
 
 func greaterText(a, b string) string { return max(a, b) }
 

@@ -88,7 +88,7 @@ func TestEachDifferingDefaultIsReported(t *testing.T) {
 		t.Errorf("%d cases for %d settings", len(cases), len(dataDefaults))
 	}
 	for _, c := range cases {
-		records := []Record{&SetFeatureLevel{LevelClusterDefaults}}
+		var records []Record
 		for i, static := range [][]Config{nil, {{c.name, c.value}}} {
 			n := NodeID(i + 1)
 			records = append(records, &RegisterBroker{Node: n, Epoch: BrokerEpoch(n), Incarnation: IncarnationID{byte(n)}, Host: "h", Port: 1},

@@ -57,7 +57,7 @@ type (
 		Directory   [16]byte // the id of its data directory; zero if not reported
 		Fenced      bool     // may not lead, and is in no ISR
 		InShutdown  bool     // is in controlled shutdown or, if fenced, has completed one
-		DiskFull    bool     // has no space for produced records; needs LevelCleanup
+		DiskFull    bool     // has no space for produced records
 
 		changedAt Offset // see ChangedAt; set by Apply and not encoded
 	}
@@ -92,7 +92,7 @@ type (
 		Topic TopicID
 		Index int32
 		// UncleanEpoch is the leader epoch of the latest unclean election, or 0.
-		// Committed records of earlier epochs may have been lost. It needs LevelRecovery.
+		// Committed records of earlier epochs may have been lost.
 		UncleanEpoch record.LeaderEpoch
 		Replicas     []NodeID // in order of preference, without duplicates
 		ISR          []NodeID // a subset of Replicas
@@ -110,7 +110,7 @@ type (
 		// ISR.
 		ELR []NodeID
 		// LastKnownELR holds the last leader of a leaderless partition, or its last ELR
-		// if that leader's log is lost. From LevelWatermark, the replicas that leave the ELR by
+		// if that leader's log is lost. The replicas that leave the ELR by
 		// crashing with pawl.flush=os follow. It is empty while the partition has a leader.
 		LastKnownELR []NodeID
 		// Adding and Removing are the replicas that a reassignment in progress adds and
@@ -119,14 +119,14 @@ type (
 		// removal.
 		Adding, Removing []NodeID
 		// Restarted are the members of ELR whose process has restarted since they were in
-		// sync, so that their files may have lost records. It needs LevelRecovery.
+		// sync, so that their files may have lost records.
 		Restarted []NodeID
 		// Quorum is set while members of ISR and ELR may lack committed records. ELR then
 		// also has the replicas that have left the ISR since the leader's last declaration.
 		Quorum QuorumCommit
 		// UnverifiedEpoch is the leader epoch in which the controller last trusted a restarted replica because
 		// pawl.recovery.wait.ms had passed, or 0. The leaders since then may lack committed records of earlier epochs,
-		// which no operator has given up. It needs LevelQuorumCommit.
+		// which no operator has given up.
 		UnverifiedEpoch record.LeaderEpoch
 	}
 

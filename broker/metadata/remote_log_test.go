@@ -38,7 +38,7 @@ func TestRemoteLogFollowsItsTopic(t *testing.T) {
 	if _, _, err := Apply(image, 9, []Record{log}); !errors.Is(err, ErrInapplicable) {
 		t.Errorf("below the feature level: %v", err)
 	}
-	apply(&SetFeatureLevel{LevelObjectStorage}, log)
+	apply(log)
 	tiered := image
 
 	delta := apply(&ConfigureTopic{Topic: id, Name: tieredConfig, Unset: true})
@@ -71,7 +71,6 @@ func TestInvalidRemoteLogs(t *testing.T) {
 
 func TestCheckTiering(t *testing.T) {
 	b, _ := NewBrokerConfig([]Config{{"remote.log.storage.system.enable", "true"}, {"pawl.remote.url", "file:///x"}})
-	b.featureLevel = LevelObjectStorage
 	for _, c := range []struct{ topic, configs, want string }{
 		{"t", "", ""},
 		{"t", "cleanup.policy=", ""},

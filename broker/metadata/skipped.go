@@ -9,7 +9,7 @@ import (
 
 // Skipped names the replicas of a tiered partition that may lack uploaded records which other replicas have on disk.
 // The leader commits it before it lets a follower skip records, and clears it once the replicas start at the same
-// offset. Any value but the zero one needs LevelGuards.
+// offset.
 type Skipped struct {
 	Nodes []NodeID
 	// Below is the offset from which Nodes have all records.

@@ -13,11 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-const (
-	// lowestAutomaticLevel is the lowest level from which no higher one begins to delete data.
-	lowestAutomaticLevel  = metadata.LevelClusterDefaults
-	upgradeChecksPerDelay = 100
-)
+const upgradeChecksPerDelay = 100
 
 // automaticUpgrade is the wait for a higher level.
 type automaticUpgrade struct {
@@ -50,7 +46,7 @@ func (o *Office) upgradeIfDue(now clock.Instant, out *Out) {
 		level = min(level, s.MaxLevel)
 	}
 	switch {
-	case level <= current || current < lowestAutomaticLevel || o.Disputed() != nil:
+	case level <= current || o.Disputed() != nil:
 	case level != u.level:
 		u.level, u.since = level, now
 	case now.Sub(u.since) >= o.cfg.UpgradeDelay:

@@ -66,10 +66,8 @@ func (rs *brokerReports) observe(req kmsg.Request, resp kmsg.Response, now clock
 		if resp.(*kmsg.BrokerHeartbeatResponse).ErrorCode != 0 {
 			return false
 		}
-		r := brokerReport{receivedAt: now, maxLevel: metadata.LevelBase}
-		if level, ok := wire.GetTag(&req.UnknownTags, wire.TagMaxLevel); ok {
-			r.maxLevel = metadata.FeatureLevel(level)
-		}
+		level, _ := wire.GetTag(&req.UnknownTags, wire.TagMaxLevel)
+		r := brokerReport{receivedAt: now, maxLevel: metadata.FeatureLevel(level)}
 		if wall, ok := wire.GetTag(&req.UnknownTags, wire.TagTime); ok {
 			r.wall, r.hasWall = record.Timestamp(wall), true
 		}

@@ -48,7 +48,7 @@ func Brokers(image metadata.Image) []BrokerInfo {
 
 // SetImage sets the cluster metadata.
 func (t *Table) SetImage(image metadata.Image) {
-	t.catalog.Image, t.writer.level = image, image.FeatureLevel()
+	t.catalog.Image = image
 	if t.produces.firstSequences.deletedTopics == nil {
 		t.produces.firstSequences.reset(image)
 	}
@@ -108,9 +108,6 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		if p.Rare != nil {
 			p.Rare.RejectedAcksAll = false
 		}
-		if p.Rare != nil && !p.OutsideISRAndELR {
-			p.Rare.CatchUp = local.CatchUp{}
-		}
 	}
 	wasSalvaged := repair.IsSalvaged(p)
 	if p.OfflineErr != nil && state.Leader == t.catalog.Node.Self {
@@ -122,7 +119,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	var replicaOut replica.Out
 	p.Replica.Assigned(&replica.PartitionState{
 		Leader: state.Leader, LeaderEpoch: state.LeaderEpoch, Epoch: state.Epoch, Replicas: state.Replicas, ISR: state.ISR, ELR: state.ELR,
-		Adding: state.Adding, Removing: state.Removing, Quorum: state.Quorum, QuorumCommit: t.catalog.WantsQuorumCommit(p.Topic),
+		Adding: state.Adding, Removing: state.Removing, Quorum: state.Quorum, QuorumCommit: p.Topic.Config.QuorumCommit,
 		MinISR: minISR, Recovering: state.Recovering,
 	}, t.catalog.NodeFor(p), at.Now, &replicaOut)
 	if p.OfflineErr != nil && !p.OutsideISRAndELR {
@@ -197,7 +194,7 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 			before := observeState(p)
 			var replicaOut replica.Out
 			p.Replica.SetMinISR(max(1, t.catalog.Image.EffectiveMinISR(state)), t.catalog.NodeFor(p), at.Now, &replicaOut)
-			p.Replica.SetQuorumCommit(t.catalog.WantsQuorumCommit(tp), t.catalog.NodeFor(p), at.Now, &replicaOut)
+			p.Replica.SetQuorumCommit(tp.Config.QuorumCommit, t.catalog.NodeFor(p), at.Now, &replicaOut)
 			t.applyReplicaOutput(p, before, &replicaOut, at, out)
 		}
 	}

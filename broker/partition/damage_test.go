@@ -138,7 +138,6 @@ func TestReadErrorsKeepALogOfflineOnlyIfOthersCanTakeOver(t *testing.T) {
 		p := n.table.catalog.Partition(clusterLog)
 		setState := func(s state) {
 			image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-				&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
 				&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
 				&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3}, ISR: s.isr, Leader: 1, Quorum: s.quorum},
 			})

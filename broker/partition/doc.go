@@ -19,8 +19,7 @@
 //   - A store is the storage engine of one data directory. Its periodic checkpoint saves each changed
 //     partition's high watermark and producer state, in a snapshot.
 //   - A view (storage.View) is an immutable picture of a log's files, from which reads are served.
-//   - The image is the committed cluster metadata. Its feature level, like Kafka's metadata.version, says which
-//     features all nodes support.
+//   - The image is the committed cluster metadata.
 //   - The lease is the period in which the controller will not give this broker's partitions another leader.
 //     Without it, a leader must be confirmed by the other replicas before it serves a read.
 //   - The ELR are the eligible leader replicas (KIP-966): outside the ISR, but with all committed records.

@@ -42,7 +42,6 @@ func newStreamLink(t *testing.T, isr string) *streamLink {
 	cfg.Self, cfg.MaxBytes, cfg.PartitionMaxBytes = 2, testWindowBytes, 2*testBatchBytes
 	l.follower.fetcher = fetcher.New(cfg)
 	l.follower.fetcher.SetBrokerEpoch(l.follower.epoch)
-	l.follower.fetcher.SetStreaming(true)
 	if isr == "1" {
 		l.do("broker id=2 fenced") // so that it stays outside
 	}

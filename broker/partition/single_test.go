@@ -70,7 +70,7 @@ func (s *single) must(err error) {
 func (s *single) start() *storage.RecoveredLog {
 	s.disk = s.disk.Kill()
 	s.jobs = job.NewHolder(vfs.NewCache(s.disk, 100), storage.Config{LargeAppend: 80, JournalFileBytes: 1 << 16, IndexIntervalBytes: 100})
-	res := job.Run(s.jobs, []job.Job{job.Recover{Now: s.at.Wall}, job.Upgrade{}})[0]
+	res := job.Run(s.jobs, []job.Job{job.Recover{Now: s.at.Wall}})[0]
 	s.must(res.Err)
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.NewestLevel}, &metadata.ProducerIDs{Next: s.nextID}})
 	s.must(err)

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/producer"
 	"github.com/pawlbroker/pawl/storage"
@@ -84,9 +83,6 @@ func (t *Table) Touch(logs []storage.LogID) {
 // snapshotOf captures the partition's state at the log end. The store encodes it, since there may be millions of producers.
 func (t *Table) snapshotOf(p *local.Partition) storage.Snapshot {
 	highWatermark, producers := p.Replica.HighWatermark(), p.Producers.Clone()
-	if !t.sharesParts() {
-		return storage.Snapshot{Log: p.LogID(), Encode: func() []byte { return producers.AppendSnapshot(encodeSnapshot(highWatermark, nil)) }}
-	}
 	return storage.Snapshot{Log: p.LogID(), EncodeParts: func() []storage.Part { return producers.SnapshotParts(encodeSnapshot(highWatermark, nil)) }}
 }
 
@@ -94,16 +90,9 @@ func (t *Table) snapshotOf(p *local.Partition) storage.Snapshot {
 // that are about to be deleted, which can then no longer be rebuilt from the log.
 func (t *Table) raiseStartJob(p *local.Partition, start record.Offset) job.RaiseStart {
 	j, producers := job.RaiseStart{Log: p.LogID(), Start: start}, p.Producers.Clone()
-	if t.sharesParts() {
-		j.EncodeDeletedParts = func() []storage.Part { return producers.SnapshotPartsBelow(encodeSnapshot(start, nil), start) }
-	} else {
-		j.EncodeDeleted = func() []byte { return encodeSnapshot(start, producers.SnapshotBelow(start)) }
-	}
+	j.EncodeDeletedParts = func() []storage.Part { return producers.SnapshotPartsBelow(encodeSnapshot(start, nil), start) }
 	return j
 }
-
-// sharesParts reports whether the feature level allows the store to save idle producers as shared parts.
-func (t *Table) sharesParts() bool { return t.catalog.Image.FeatureLevel() >= metadata.LevelWatermark }
 
 func encodeSnapshot(highWatermark record.Offset, producers []byte) []byte {
 	out := make([]byte, 0, snapshotHeaderBytes+len(producers))

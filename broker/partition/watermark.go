@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/assert"
@@ -30,7 +29,7 @@ type watermarkSaver struct {
 // other replicas, since an outdated value would be trusted.
 func (s *watermarkSaver) changed(p *local.Partition, now clock.Instant) {
 	isReplicated := p.Replica.Following() || p.Replica.HasFollowers()
-	if p.Saves.Has(local.HasWatermark) || isReplicated && s.writer.level >= metadata.LevelWatermark {
+	if p.Saves.Has(local.HasWatermark) || isReplicated {
 		s.QueueWatermark(p, now.Add(watermarkDelay))
 	}
 }

@@ -21,8 +21,7 @@ var ErrSnapshot = errors.New("corrupt producer snapshot")
 // A snapshot is an encoded State, which checkpoints save so that a restart need not read the whole log.
 // storage/FORMAT.md has the layout.
 //
-// It is written in the lowest version that can hold the state. The newer kinds of state arise only once the
-// cluster's feature level allows them, so until then older releases can read every snapshot.
+// It is written in the lowest version that can hold the state.
 const (
 	baseVersion          = 1
 	lastWriteVersion     = 2 // adds the time of each producer's last write

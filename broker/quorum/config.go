@@ -39,8 +39,7 @@ type Config struct {
 	// Compact; zero is no limit. Kafka:
 	// metadata.log.max.record.bytes.between.snapshots.
 	MaxLogBytes int64
-	// SnapshotChunkBytes is how much of a snapshot one message carries after
-	// EnableSnapshotChunks; zero is no limit.
+	// SnapshotChunkBytes is how much of a snapshot one message carries; zero is no limit.
 	SnapshotChunkBytes int
 	// Log receives raft's own log lines, for debugging. It may be nil.
 	Log func(line string) `json:"-"`

@@ -20,9 +20,6 @@ import (
 // extra round trip. If the summary is missing, the node asks for it with a query (query.go).
 //
 // A leader that has passed the comparison is verified, and is not compared again in that term.
-//
-// Summaries and queries need the recovery feature level (metadata.LevelRecovery). Below it, session.enabled is false
-// and every leader counts as verified.
 
 // Fork reports that a leader has committed entries that contradict this node's. The
 // node then takes no part in the quorum, and saves no entries.
@@ -61,7 +58,7 @@ type forkDetector struct {
 }
 
 // leaderSession identifies a leader's process in one term. id is its raft id, which stands for one data directory of
-// the node nodeOf(id). nonce is a random number that each process draws, or 0 below the recovery feature level.
+// the node nodeOf(id). nonce is a random number that each process draws.
 type leaderSession struct{ id, term, nonce uint64 }
 
 // maxVerified leaves room for deposed leaders that still send heartbeats.
@@ -109,14 +106,8 @@ func (f *forkDetector) verifySender(m Message) bool {
 	if slices.Contains(f.verified, leader) {
 		return true
 	}
-	withoutNonce := slices.Index(f.verified, leaderSession{id: leader.id, term: leader.term})
 	switch {
-	// The leader was verified in this term without a nonce, and has enabled recovery since.
-	case withoutNonce >= 0:
-		f.verified[withoutNonce] = leader
-	// Below the recovery feature level nothing can be checked, and a log without entries has nothing to
-	// contradict.
-	case !f.self.session.enabled() || (f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex):
+	case f.self.applied <= bootstrapIndex && f.self.lastIndex() <= bootstrapIndex: // no entry that could contradict
 		f.markVerified(leader)
 	case m.logSummary != nil: // the message carries a summary of the leader's log
 		f.verify(leader, m.logSummary)
@@ -156,11 +147,7 @@ func (f *forkDetector) checkLeader(resp *queryResponse, out *Out) {
 // wrapRaftMessage wraps an outgoing raft message. It adds this process's nonce, and the summary of its
 // log if the receiver is likely to need it.
 func (n *localNode) wrapRaftMessage(body *raftpb.Message) Message {
-	m := Message{From: n.cfg.ID, To: nodeOf(body.GetTo()), quorum: n.members.quorum, raftMessage: body}
-	if !n.session.enabled() {
-		return m
-	}
-	m.nonce = n.session.nonce
+	m := Message{From: n.cfg.ID, To: nodeOf(body.GetTo()), quorum: n.members.quorum, raftMessage: body, nonce: n.nonce}
 	switch m.raftMessage.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
 		m.logSummary = n.summary()

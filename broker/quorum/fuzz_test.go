@@ -266,7 +266,7 @@ func corruptMessage(m Message, q *Quorum, next func() byte) Message {
 		if w.kind == msgResponse {
 			r := *w.response
 			r.quorum, r.term, r.isLeader = m.quorum, uint64(next()), next()&1 == 0
-			w.response, w.seenID, w.nonce = &r, q.self.id, q.self.session.nonce
+			w.response, w.seenID, w.nonce = &r, q.self.id, q.self.nonce
 		}
 		return m
 	}

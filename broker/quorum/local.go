@@ -25,9 +25,9 @@ type localNode struct {
 	rand             *rand.Rand
 	now              clock.Instant // from the latest call that passed a time
 
-	id          uint64  // the raft id, which is new for every data directory; see raftID
-	hasIdentity bool    // id is durable, so this node may send messages
-	session     session // identifies this process; see query.go
+	id          uint64 // the raft id, which is new for every data directory; see raftID
+	hasIdentity bool   // id is durable, so this node may send messages
+	nonce       uint64 // random, even and not 0; it tells this process from the node's earlier ones
 
 	raft      *raft.RawNode // replaced by startRaft, so it must not be retained
 	store     *raft.MemoryStorage

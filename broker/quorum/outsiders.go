@@ -18,8 +18,8 @@ import (
 //     the old id. Nodes of the old quorum must discard their logs and join the new one.
 //
 // Raft sends nothing between different quorums, so Outsiders spreads both facts in notices. Like every
-// message, a notice carries the id of the sender's quorum. It is encoded as a msgCommit with term 0, which
-// older releases can read and ignore. Its index is 1 if the sender's quorum has lost its majority, and
+// message, a notice carries the id of the sender's quorum. It is encoded as a msgCommit with term 0.
+// Its index is 1 if the sender's quorum has lost its majority, and
 // otherwise 0.
 type Outsiders struct {
 	quorum     *Quorum

@@ -16,8 +16,7 @@ import (
 // highest possible, which marks the quorum as rebuilt. The incarnation is replaced by the generation, a number that
 // the caller derives from the time of the rebuild.
 //
-// Every message carries the quorum's id, so a node can tell that its own quorum has been superseded. An older release
-// ignores such messages like those of any other quorum.
+// Every message carries the quorum's id, so a node can tell that its own quorum has been superseded.
 
 // firstRebuiltNode is the lowest node id in the id of a rebuilt quorum. The surviving node's id is added to it, so
 // that two nodes that are rebuilt at the same time form different quorums.
@@ -102,6 +101,9 @@ func ReadSaved(records [][]byte) (*SavedLog, error) {
 	s.Voters = slices.Compact(slices.Sorted(slices.Values(s.Voters)))
 	return s, nil
 }
+
+// Incarnation identifies the data directory.
+func (s *SavedLog) Incarnation() uint32 { return incarnationOf(s.id) }
 
 // SoleVoter reports whether the node is a majority by itself.
 func (s *SavedLog) SoleVoter() bool { return s.members.isSoleVoter(s.id) }

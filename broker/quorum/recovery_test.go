@@ -29,7 +29,7 @@ func (w *world) injectRollback() {
 	w.after(w.upTo(4*time.Second), w.injectRollback)
 	a := w.rollbackNode
 	w.copies = append(w.copies, slices.Clone(a.disk))
-	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.saved.hardState.commit < levelIndex }) {
+	if slices.ContainsFunc(w.nodes, func(b *actor) bool { return b.saved.hardState.commit <= bootstrapIndex }) {
 		return
 	}
 	lagging := w.any()

@@ -14,7 +14,7 @@ import (
 // match index within a term. A member restored from older files breaks that assumption,
 // and may get a heartbeat that commits an entry which it no longer has. The member rejects
 // that commit index (checkHeartbeat), and the leader then forgets the member's match index
-// (maybeResetProgress). This uses only raft's own messages, and works at every feature level.
+// (maybeResetProgress). This uses only raft's own messages.
 
 // checkHeartbeat returns the heartbeat to pass to raft, which would commit up to its
 // index without comparing entries. If this node cannot tell that it has the leader's

@@ -121,11 +121,11 @@ func (d *decoder) termHistory() (h termHistory) {
 }
 
 // termMarker returns the leader's term marker, and whether it is due. The marker has the form of a membership change
-// that changes no member. It is due once per term, if the feature level allows markers (marksTerms). A sole member
+// that changes no member. It is due once per term. A sole member
 // needs none, as it has no log to compare its own with.
 func (r *reconfigurer) termMarker(*Out) (change, bool) {
-	due := r.self.session.marksTerms && !r.self.isSoleMember() && !r.self.members.terms.hasMarker(uint64(r.self.leader.Term))
-	return change{kind: keepMembers, id: r.self.id, nonce: r.self.session.nonce}, due
+	due := !r.self.isSoleMember() && !r.self.members.terms.hasMarker(uint64(r.self.leader.Term))
+	return change{kind: keepMembers, id: r.self.id, nonce: r.self.nonce}, due
 }
 
 // recordTerm adds a committed entry to the term history.

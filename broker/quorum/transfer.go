@@ -56,14 +56,9 @@ type incomingSnapshot struct {
 type transfers struct {
 	self *localNode
 
-	chunksEnabled bool
-	outgoing      []*outgoingSnapshot // at most one per member
-	incoming      incomingSnapshot
+	outgoing []*outgoingSnapshot // at most one per member
+	incoming incomingSnapshot
 }
-
-// EnableSnapshotChunks lets this node send chunks. Call it once every member
-// can read them.
-func (q *Quorum) EnableSnapshotChunks() { q.transfers.chunksEnabled = true }
 
 // SnapshotBytesSent returns how much of a snapshot in transfer a member has acknowledged, or 0 if there is none.
 func (q *Quorum) SnapshotBytesSent(node NodeID) int64 {
@@ -76,12 +71,12 @@ func (q *Quorum) SnapshotBytesSent(node NodeID) int64 {
 }
 
 // sendSnapshot sends a MsgSnap, in place of any transfer to the same member. It goes as one message if it is
-// small or chunks are not enabled.
+// small.
 func (t *transfers) sendSnapshot(m Message, out *Out) {
 	to, snapshot := m.raftMessage.GetTo(), m.raftMessage.GetSnapshot()
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
 	chunkBytes := t.self.cfg.SnapshotChunkBytes
-	if !t.chunksEnabled || chunkBytes == 0 || len(snapshot.GetData()) <= chunkBytes {
+	if chunkBytes == 0 || len(snapshot.GetData()) <= chunkBytes {
 		// Tell raft at once that it has arrived. If it is lost, the follower rejects the next append and gets
 		// another.
 		t.self.raft.ReportSnapshot(to, raft.SnapshotFinish)

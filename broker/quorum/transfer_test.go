@@ -45,7 +45,7 @@ func catchUp(t *testing.T, chunks bool, drop func(w *world, sent int) bool) (sen
 
 func TestSnapshotChunks(t *testing.T) {
 	if n := catchUp(t, false, nil); n != 0 {
-		t.Errorf("%d chunks before they were enabled", n)
+		t.Errorf("%d chunks without a limit", n)
 	}
 	if n := catchUp(t, true, nil); n != 11 {
 		t.Errorf("%d chunks, want 11", n)

@@ -27,7 +27,6 @@ type witness struct {
 	writer   *writer
 	liveness *liveness
 
-	enabled  bool // the feature level and Config.RecoveryWait allow pledges
 	stopping bool // this process is about to end
 	given    givenPledge
 	held     heldPledge
@@ -69,9 +68,6 @@ type pledge struct {
 	term   uint64   // the giver's term when the pledge began
 	last   position // the end of its log at that time
 }
-
-// EnablePledges lets this node send pledges, if the recovery wait is finite. Call it once every member can read them.
-func (q *Quorum) EnablePledges() { q.witness.enabled = q.self.cfg.RecoveryWait > 0 }
 
 // Stopping reports that this process is about to end, so that a long pledge can delay nothing.
 func (q *Quorum) Stopping(now clock.Instant, out *Out) {
@@ -117,7 +113,7 @@ func (w *witness) tick(isRecovered bool, out *Out) {
 
 func (w *witness) begin(holder, absent uint64, isRecovered bool) {
 	isBound := w.given.renewing || w.self.now < w.given.until // P1
-	if !w.enabled || isBound || !w.liveness.recentlyHeard(holder) || w.liveness.inContact(absent) {
+	if w.self.cfg.RecoveryWait <= 0 || isBound || !w.liveness.recentlyHeard(holder) || w.liveness.inContact(absent) {
 		return
 	}
 	isSaved := w.writer.inFlight == nil && !w.self.raft.HasReady()
@@ -142,7 +138,7 @@ func (w *witness) renewOrRelease(out *Out) {
 
 func (w *witness) send(kind byte, to uint64, p pledge, out *Out) {
 	w.lastSent = max(w.self.now, w.lastSent+1)
-	p.sent = stamp{w.self.session.nonce, w.lastSent}
+	p.sent = stamp{w.self.nonce, w.lastSent}
 	w.self.sendControl(nodeOf(to), &controlMessage{kind: kind, id: w.self.id, pledge: p}, out)
 }
 
@@ -204,7 +200,7 @@ func (w *witness) handle(m Message, isRecovered bool, out *Out) {
 
 // sentAfter reports whether s is a stamp of this process that is later than at.
 func (w *witness) sentAfter(s stamp, at clock.Instant) bool {
-	return s.nonce == w.self.session.nonce && at < s.at && s.at <= w.lastSent
+	return s.nonce == w.self.nonce && at < s.at && s.at <= w.lastSent
 }
 
 // vouches sees every query, and reports whether this node has all that the sender's earlier processes have helped to decide.

@@ -151,7 +151,7 @@ func TestResponseVouchesOnlyWithItsFlagSet(t *testing.T) {
 func TestPledgeThatEchoesAnUnsentStampIsNotHeld(t *testing.T) {
 	w, giver, holder, _, _ := pledgedWorld(t, time.Minute, false)
 	p, before := giver.q.witness.given.next, holder.q.witness.held
-	p.sent = stamp{giver.q.self.session.nonce, giver.q.witness.lastSent + 1}
+	p.sent = stamp{giver.q.self.nonce, giver.q.witness.lastSent + 1}
 	p.seen.at = holder.q.witness.lastSent.Add(time.Hour)
 	control := &controlMessage{kind: msgPledge, id: giver.q.self.id, pledge: p}
 	w.deliver(Message{From: giver.id, To: holder.id, quorum: giver.q.self.members.quorum, control: control}.Marshal())

@@ -41,7 +41,7 @@ func TestResultsKeepTheirEncoding(t *testing.T) {
 	write := storage.Write{Log: log}
 	jobs := []job.Job{
 		job.Recover{}, job.Append{Write: write}, job.Truncate{Log: log}, job.Reset{Log: log}, job.RaiseStart{Log: log},
-		job.Delete{Log: log}, job.Roll{Log: log}, job.Resume{Log: log}, job.Flush{}, job.Upgrade{}, job.Space{},
+		job.Delete{Log: log}, job.Roll{Log: log}, job.Resume{Log: log}, job.Flush{}, job.Space{},
 		job.BeginCheckpoint{}, job.FinishCheckpoint{}, job.Close{}, job.SaveQuorum{},
 		job.Compact{Log: log}, job.Swap{Log: log}, job.StopCompaction{}, job.CopyTail{Log: log}, job.Split{Log: log},
 		job.Patch{Log: log}, job.Rewrite{Log: log}, job.SwapRewrite{Log: log}, job.StopRewrite{},

@@ -169,7 +169,7 @@ func (n *node) register() {
 	req.BrokerID, req.IncarnationID, req.LogDirs = int32(n.Self), [16]byte{n.process}, [][16]byte{{1, byte(n.Self), n.directory}}
 	req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "broker", Port: 1 + uint16(n.Self)}}
 	req.Features = []kmsg.BrokerRegistrationRequestFeature{
-		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.LevelBase), MaxSupportedVersion: int16(metadata.NewestLevel)},
+		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.FloorLevel), MaxSupportedVersion: int16(metadata.NewestLevel)},
 	}
 	if n.corrupt {
 		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged([]wire.DamagedLog{{Topic: n.w.latest().Topic}}))

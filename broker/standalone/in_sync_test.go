@@ -63,7 +63,6 @@ func TestRestartUnderQuorumCommit(t *testing.T) {
 		p := c.partition
 		p.Topic, p.Replicas = metadata.TopicID{1}, all
 		records := []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
 			&metadata.AddTopic{ID: p.Topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
 		}
 		for _, n := range all {

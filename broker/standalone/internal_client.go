@@ -55,8 +55,7 @@ func (b *Broker) dialInternal(ctx context.Context, addr string, hello wire.PeerH
 	case hello.Node == transport.DelegatedClient: // an ordinary connection would not be the user's
 		return nil, fmt.Errorf("%w: cannot act for an HTTP caller at %s, which is not a peer listener", transport.ErrHandshake, addr)
 	default:
-		// Below feature level metadata.LevelOperations, Metadata responses list client addresses only.
-		// Those get an ordinary connection, without a hello.
+		// A client address gets an ordinary connection, without a hello.
 		return b.machine.dial(ctx, addr)
 	}
 	if err != nil {

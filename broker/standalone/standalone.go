@@ -9,6 +9,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -28,10 +29,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/peer"
 	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/survivor"
 	"github.com/pawlbroker/pawl/broker/tcp"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
 // Config is the configuration of a broker. Start from DefaultConfig; the zero value is not
@@ -140,7 +143,7 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 	if cfg.needsDiscovery() {
 		return nil, errors.New("the cluster id of the bootstrap servers is unknown: call Config.Discover first")
 	}
-	err := cfg.addBootstrapUsers()
+	err := cmp.Or(cfg.addBootstrapUsers(), cfg.checkMigration())
 	if err != nil {
 		return nil, err
 	}
@@ -157,6 +160,14 @@ func Start(cfg Config, log *slog.Logger) (*Broker, error) {
 		return nil, errors.Join(err, b.dirs.close())
 	}
 	return b, nil
+}
+
+// checkMigration runs before the data directories are opened, so that the release which wrote them can still use them.
+func (c *Config) checkMigration() error {
+	if c.Node.Upgrade || c.Machine != nil {
+		return nil
+	}
+	return survivor.CheckMigration(vfs.OS(c.DataDir))
 }
 
 func (c *Config) addBootstrapUsers() error {

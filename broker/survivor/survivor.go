@@ -36,17 +36,24 @@ func Read(fsys vfs.FS) (*Directory, error) {
 	if d.Log, err = quorum.ReadSaved(saved); err != nil {
 		return nil, err
 	}
-	// Replay the snapshot and the entries. Only the final image matters, so all get the last offset.
-	for _, data := range d.Log.Data {
+	if d.Image, err = replay(d.Log); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// replay applies the snapshot and the entries. Only the final image matters, so all get the last offset.
+func replay(log *quorum.SavedLog) (image metadata.Image, _ error) {
+	for _, data := range log.Data {
 		records, err := metadata.Decode(data)
 		if err == nil {
-			d.Image, _, err = metadata.Apply(d.Image, metadata.Offset(d.Log.Last), records)
+			image, _, err = metadata.Apply(image, metadata.Offset(log.Last), records)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("metadata log: %w", err)
+			return image, fmt.Errorf("metadata log: %w", err)
 		}
 	}
-	return d, d.Image.FeatureLevel().CheckSupported(metadata.NewestLevel)
+	return image, nil
 }
 
 // Node returns the id of the directory's node.

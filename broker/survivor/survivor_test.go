@@ -79,7 +79,7 @@ func TestRecoveredImage(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("partitions:\n got %q\nwant %q", got, want)
 	}
-	if d.Image.NextProducerID() < 1<<40 || d.Image.NextBrokerEpoch() < 1<<28 || d.Image.FeatureLevel() != metadata.LevelBase {
+	if d.Image.NextProducerID() < 1<<40 || d.Image.NextBrokerEpoch() < 1<<28 || d.Image.StoredLevel() != 1 {
 		t.Errorf("producer ids from %d, broker epochs from %d, level %d", d.Image.NextProducerID(), d.Image.NextBrokerEpoch(), d.Image.FeatureLevel())
 	}
 	if _, recovered, err := storage.Open(disk, storage.DefaultConfig()); err != nil || !recovered.Clean {

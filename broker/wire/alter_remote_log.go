@@ -13,16 +13,14 @@ import (
 )
 
 // AlterRemoteLog asks the active controller to commit a new metadata.RemoteLog, the start offset and list of uploaded
-// objects, for tiered partitions that the sender leads. It needs the feature level metadata.LevelObjectStorage, and is
-// safe to repeat.
+// objects, for tiered partitions that the sender leads. It is safe to repeat.
 type AlterRemoteLog struct {
 	privateAPI
 	Node        metadata.NodeID
 	BrokerEpoch metadata.BrokerEpoch
 	Store       objstore.StoreID // where the sender has written the new objects
 	Changes     []RemoteLogChange
-	// Claim, if it is not nil, needs the feature level metadata.LevelSafeguards.
-	Claim *ClaimChange
+	Claim       *ClaimChange // may be nil
 }
 
 // ClaimChange replaces the text by which the metadata identifies the cluster's claims to its object store.

@@ -5,7 +5,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
-	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // Range is one API and the versions of it that pawl speaks.
@@ -15,7 +14,7 @@ type Range struct {
 	Min, Max   int16 // versions that are served, both inclusive; none if Min is above Max
 }
 
-// APIs returns the APIs served to clients at the newest feature level, in key order.
+// APIs returns the APIs served to clients, in key order.
 func APIs() []Range {
 	var all []Range
 	for a := range api.All() {
@@ -26,15 +25,13 @@ func APIs() []Range {
 	return all
 }
 
-// Served returns the versions of an API that clients may use at the newest feature level.
-func Served(key int16) (Range, bool) { return servedAtLevel(api.Lookup(key), metadata.NewestLevel) }
-
-func servedAtLevel(a *api.API, level metadata.FeatureLevel) (Range, bool) {
-	v, ok := a.ClientVersions(level)
-	if !ok {
+// Served returns the versions of an API that clients may use.
+func Served(key int16) (Range, bool) {
+	a := api.Lookup(key)
+	if a.Client == nil {
 		return Range{}, false
 	}
-	return Range{a.Key, v.Advertised, v.Min, v.Max}, true
+	return Range{a.Key, a.Client.Advertised, a.Client.Min, a.Client.Max}, true
 }
 
 // ErrorResponse returns the response to a request that fails as a whole, or nil if
@@ -47,15 +44,12 @@ func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	return build(req, api.Error{Code: Code(err), Message: Message(err)})
 }
 
-// APIVersionsAt returns an ApiVersions response with the APIs of a feature level. The
-// caller adds the features.
-func APIVersionsAt(version int16, level metadata.FeatureLevel) *kmsg.ApiVersionsResponse {
+// APIVersions returns an ApiVersions response with the served APIs. The caller adds the features.
+func APIVersions(version int16) *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = version
-	for a := range api.All() {
-		if r, ok := servedAtLevel(a, level); ok {
-			resp.ApiKeys = append(resp.ApiKeys, apiVersionsEntry(r))
-		}
+	for _, r := range APIs() {
+		resp.ApiKeys = append(resp.ApiKeys, apiVersionsEntry(r))
 	}
 	return resp
 }

@@ -7,12 +7,12 @@ import (
 )
 
 // SupportedLevel returns the highest feature level that a registering broker
-// supports.
+// supports. Release 0.1.0 reports none.
 func SupportedLevel(req *kmsg.BrokerRegistrationRequest) metadata.FeatureLevel {
 	for _, f := range req.Features {
 		if f.Name == metadata.FeatureName {
 			return metadata.FeatureLevel(f.MaxSupportedVersion)
 		}
 	}
-	return metadata.LevelBase
+	return 1
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// HealthReport is a one-way message between the monitors of two nodes, and needs the
-// feature level metadata.LevelOperations. The receiver sends it back at once, with Reply set and without
+// HealthReport is a one-way message between the monitors of two nodes.
+// The receiver sends it back at once, with Reply set and without
 // the payload, which measures the round trip. The host, the process around a node, also gives
 // that node a HealthReport with the node's own id, to report what only the host can observe.
 type HealthReport struct {

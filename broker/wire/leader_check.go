@@ -16,7 +16,7 @@ import (
 // behind a heartbeat.
 //
 // A check without partitions is a notice that the sender has no lease. Its SentAt is the offset of the sender's metadata.
-// Older releases ignore it. From metadata.LevelWitness, a reply without partitions says that the notice's sender is fenced.
+// A reply without partitions says that the notice's sender is fenced.
 type LeaderCheck struct {
 	privateAPI
 	Node  metadata.NodeID // the sender

@@ -14,7 +14,7 @@ import (
 )
 
 // Repair is a one-way message between two replicas of a partition, one of which is or may be corrupt.
-// Requests and replies are both Repairs, told apart by Kind. It needs metadata.LevelRecovery.
+// Requests and replies are both Repairs, told apart by Kind.
 type Repair struct {
 	privateAPI
 	Node     metadata.NodeID // the sender

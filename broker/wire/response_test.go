@@ -189,7 +189,7 @@ func TestFrameTakesManyResponses(t *testing.T) {
 	var want []byte
 	for i := range int32(20) {
 		ours, _ := fetchPair(rng, data, 11)
-		plain := APIVersionsAt(3, metadata.NewestLevel)
+		plain := APIVersions(3)
 		for _, body := range []Body{ours, plain} {
 			var one Frame
 			if err := one.Append(i, body); err != nil {
@@ -208,7 +208,7 @@ func TestFrameTakesManyResponses(t *testing.T) {
 
 func TestResponseOf2GiBIsRefusedAndLeavesTheFrame(t *testing.T) {
 	var f Frame
-	if err := f.Append(1, APIVersionsAt(0, metadata.NewestLevel)); err != nil {
+	if err := f.Append(1, APIVersions(0)); err != nil {
 		t.Fatal(err)
 	}
 	before, size := len(f.Bytes), f.Size()
@@ -220,7 +220,7 @@ func TestResponseOf2GiBIsRefusedAndLeavesTheFrame(t *testing.T) {
 }
 
 func TestAPIVersionsNamesEveryAPIOnce(t *testing.T) {
-	resp := APIVersionsAt(0, metadata.NewestLevel)
+	resp := APIVersions(0)
 	last := int16(-1)
 	for _, k := range resp.ApiKeys {
 		if k.ApiKey <= last {

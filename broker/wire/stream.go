@@ -12,7 +12,7 @@ const (
 	tagHeld        = FirstTag + 200 // of a partition in a response
 )
 
-// StreamGrant is a follower's permission to stream. It needs metadata.LevelStreaming.
+// StreamGrant is a follower's permission to stream.
 type StreamGrant struct {
 	// LimitBytes is the end of the follower's window. It counts the records of all streams of the fetch session.
 	// A response may go beyond it only with a single batch that begins within it.

@@ -43,7 +43,7 @@ func TestDecisionsMatchAScan(t *testing.T) {
 		number := func(lo, hi int) int { return rapid.IntRange(lo, hi).Draw(t, "") }
 		oneOf := func(values ...string) string { return values[number(0, len(values)-1)] }
 		cache := Cache{Authorizer: Authorizer{enabled: true, allowIfNoACL: number(0, 1) == 1}}
-		image, _, _ := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelOperations}})
+		var image metadata.Image
 		var acls []metadata.ACL
 		for range 12 {
 			change := &metadata.ACLChange{ACL: metadata.ACL{

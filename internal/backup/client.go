@@ -113,11 +113,7 @@ func (c *client) describe() (*topology, error) {
 			return nil, wrapf(info.Err, "topic %s", info.Name)
 		}
 		topo.byName[info.Name] = info
-		internal, err := c.isInternal(info.Name)
-		if err != nil {
-			return nil, err
-		}
-		if !internal {
+		if !metadata.IsInternal(info.Name) {
 			topo.topics = append(topo.topics, info)
 		}
 	}
@@ -125,35 +121,19 @@ func (c *client) describe() (*topology, error) {
 	return topo, nil
 }
 
-// isInternal reports whether an existing topic belongs to a coordinator. Below the feature level LevelSchemas, a topic
-// with the name of the schema registry's is an ordinary one.
-func (c *client) isInternal(topic string) (bool, error) {
-	if topic != metadata.Schemas {
-		return metadata.IsInternal(topic), nil
-	}
-	level, err := c.featureLevel()
-	return level >= metadata.LevelSchemas, err
-}
-
 func orEmpty(s *string) string { return *cmp.Or(s, new(string)) }
-
-// featureLevel returns the cluster's level, or 0 if it is not a pawl cluster.
-func (c *client) featureLevel() (metadata.FeatureLevel, error) {
-	features, err := clustermeta.ReadFeatures(c.admin(), "backup")
-	return features.Level, err
-}
 
 // checkFeatureLevel returns an error unless the cluster supports backups.
 func (c *client) checkFeatureLevel() error {
-	level, err := c.featureLevel()
-	if err == nil && level < metadata.LevelObjectStorage {
+	features, err := clustermeta.ReadFeatures(c.admin(), "backup")
+	if err == nil && features.Level < metadata.FloorLevel {
 		return ErrFeatureLevel
 	}
 	return err
 }
 
 // ErrFeatureLevel means that the cluster does not support backups.
-var ErrFeatureLevel = fmt.Errorf("backups need a pawl cluster at %s %d; run pawl cluster upgrade", metadata.FeatureName, metadata.LevelObjectStorage)
+var ErrFeatureLevel = fmt.Errorf("backups need a pawl cluster at %s %d or higher; for an older one, use the pawl of its own release", metadata.FeatureName, metadata.FloorLevel)
 
 var (
 	logStart      = kclient.OffsetQuery{Timestamp: kclient.Earliest}

@@ -72,7 +72,7 @@ func TestManifestWithSchemas(t *testing.T) {
 	}
 }
 
-// Below metadata.LevelSchemas, a user may have a topic with the name of the registry's.
+// In an old backup, a user may have a topic with the name of the registry's.
 func TestTopicWithReservedNameNeedsPrefix(t *testing.T) {
 	m, err := decodeManifest("key", withHeader(`{"id":"`+testID+`","topics":[{"name":"__pawl_schemas","partitions":[{}]}]}`))
 	if err != nil {

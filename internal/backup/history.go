@@ -23,7 +23,6 @@ const maxHistoryKeys = 200
 
 // history is what a cluster's metadata says of its backups.
 type history struct {
-	hasKeys    bool     // the feature level allows metadata.BackupHistoryConfig
 	keys       []string // of manifests and progress objects in any prefix, oldest first
 	lastMillis int64    // the time of the last backup
 	brokers    []string // their addresses
@@ -35,12 +34,11 @@ func (c *client) readHistory() (h history, err error) {
 		if err != nil {
 			return err
 		}
-		level, levelErr := c.featureLevel()
 		settings, err := c.describeSettings(kmsg.ConfigResourceTypeBroker, []string{""})
-		h = history{hasKeys: level >= metadata.LevelSafeguards, brokers: topo.brokers}
+		h = history{brokers: topo.brokers}
 		h.keys = strings.FieldsFunc(settings[""].value(metadata.BackupHistoryConfig), func(r rune) bool { return r == ',' })
 		h.lastMillis, _ = strconv.ParseInt(settings[""].value(metadata.LastBackupConfig), 10, 64) // 0 if it is not set
-		return cmp.Or(levelErr, err)
+		return err
 	})
 	return h, err
 }
@@ -61,7 +59,7 @@ func (h history) includes(m *Manifest) bool {
 // change returns the change that appends or subtracts keys. Unlike setting the list, those operations cannot undo the
 // change of a concurrent backup to another prefix.
 func (h history) change(op kmsg.IncrementalAlterConfigOp, keys ...string) []settingChange {
-	if !h.hasKeys || len(keys) == 0 {
+	if len(keys) == 0 {
 		return nil
 	}
 	return []settingChange{{Name: metadata.BackupHistoryConfig, Op: op, Value: new(strings.Join(keys, ","))}}
@@ -130,9 +128,6 @@ var errRolledBack = errors.New("the cluster has been rolled back during the back
 
 // recordCut adds the key of the manifest before that is stored, so that a killed command leaves no foreign backup.
 func (c *creation) recordCut() error {
-	if !c.history.hasKeys {
-		return nil
-	}
 	now, err := c.client.readHistory()
 	if err != nil {
 		return err

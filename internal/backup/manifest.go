@@ -320,8 +320,7 @@ func (m *Manifest) validate() error {
 	partitions := map[string][]Partition{}
 	for i, t := range m.Topics {
 		unsorted := i > 0 && m.Topics[i-1].Name >= t.Name
-		// The name of the registry's topic is allowed, because below the feature level LevelSchemas a user's topic may
-		// have it.
+		// The name of the registry's topic is allowed, because a user's topic may have it in an old backup.
 		internal := metadata.IsInternal(t.Name) && t.Name != metadata.Schemas
 		if unsorted || internal || metadata.ValidateTopicName(t.Name) != nil || len(t.Partitions) == 0 {
 			return fmt.Errorf("invalid topic %q", t.Name)

@@ -69,7 +69,7 @@ func (c *creation) publish(p kclient.Route, copied Partition) error {
 func (c *creation) snapshot() *Manifest {
 	c.env.Lock()
 	defer c.env.Unlock()
-	m := &Manifest{ID: c.id, ClusterID: c.clusterID, Recorded: c.history.hasKeys, Topics: slices.Clone(c.topics)}
+	m := &Manifest{ID: c.id, ClusterID: c.clusterID, Recorded: true, Topics: slices.Clone(c.topics)}
 	for i := range m.Topics {
 		m.Topics[i].Partitions = slices.Clone(m.Topics[i].Partitions)
 	}

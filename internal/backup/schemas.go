@@ -22,11 +22,7 @@ import (
 // hasRegistry reports whether the registry's topic exists, whatever the ACLs on it.
 func (c *client) hasRegistry() (bool, error) {
 	topics, err := c.admin().ListResources(kmsg.ConfigResourceTypeTopic)
-	if err != nil || !slices.Contains(topics, metadata.Schemas) {
-		return false, err
-	}
-	level, err := c.featureLevel()
-	return level >= metadata.LevelSchemas, err
+	return slices.Contains(topics, metadata.Schemas), err
 }
 
 // readRegistry calls read, unless the cluster has no registry. The backup of such a cluster
@@ -153,13 +149,6 @@ func (r *restoration) hasSchemas() bool {
 func (r *restoration) checkSchemas() error {
 	if !r.hasSchemas() {
 		return nil
-	}
-	level, err := r.client.featureLevel()
-	if err != nil {
-		return err
-	}
-	if level < metadata.LevelSchemas {
-		return fmt.Errorf("backup %s has schemas: %w, or add --skip-schemas", r.manifest.ID, registry.ErrFeatureLevel)
 	}
 	// Nothing conflicts with a registry that does not exist, and the check would create its topic.
 	exists, err := r.client.hasRegistry()

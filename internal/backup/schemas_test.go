@@ -103,26 +103,11 @@ func (level clusterAt) Request(_ int32, req kmsg.Request) (kmsg.Response, error)
 	return resp, nil
 }
 
-func TestClusterBelowLevelSchemas(t *testing.T) {
+// The registry's topic is not copied, so a registry that does not respond fails the backup.
+func TestBackupNeedsItsSchemas(t *testing.T) {
 	env, _ := newTestEnv()
-	env.Cluster = clusterAt(metadata.LevelSchemas - 1)
+	env.Cluster = clusterAt(metadata.FloorLevel)
 	c, m := newCreation(env, CreateOptions{}), &Manifest{}
-	if topo, err := c.client.connect(); err != nil || len(topo.topics) != 1 {
-		t.Errorf("the user's topic %s is not selected: %v", metadata.Schemas, err)
-	}
-	if err := c.addSchemas(m); err != nil || m.Schemas != nil {
-		t.Errorf("the backup has the schemas %+v, %v", m.Schemas, err)
-	}
-	putSchemaBackup(t, env, testID, sampleSnapshot())
-	if _, err := PlanRestore(env, RestoreOptions{}); !errors.Is(err, registry.ErrFeatureLevel) {
-		t.Errorf("restore: %v", err)
-	}
-	if _, err := PlanRestore(env, RestoreOptions{SkipSchemas: true}); err != nil {
-		t.Errorf("restore without the schemas: %v", err)
-	}
-
-	// From that level on, the topic is not copied, and a registry that does not respond fails the backup.
-	c.client.Transport = clusterAt(metadata.LevelSchemas)
 	if topo, err := c.client.connect(); err != nil || len(topo.topics) != 0 {
 		t.Errorf("the registry's topic is selected: %v", err)
 	}

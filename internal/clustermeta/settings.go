@@ -32,7 +32,7 @@ func IsPortable(name string) bool {
 	if d := Definition(metadata.TopicConfigs(), name); d != nil {
 		return d.Traits.Copy != setting.CopyNever
 	}
-	local := []string{metadata.LastBackupConfig, metadata.BackupHistoryConfig, health.SilencesSetting}
+	local := []string{metadata.HoldConfig, metadata.LastBackupConfig, metadata.BackupHistoryConfig, health.SilencesSetting}
 	return !slices.Contains(local, name) && !strings.Contains(name, ".replication.throttled.")
 }
 

@@ -12,7 +12,7 @@ func TestReleasedSettingsAreCopiedAsBefore(t *testing.T) {
 	check := func(what string, selects func(string) bool, want string) {
 		var got []string
 		for _, d := range metadata.TopicConfigs() {
-			if d.Level < metadata.LevelDelegation && selects(d.Name) {
+			if selects(d.Name) {
 				got = append(got, d.Name)
 			}
 		}

@@ -174,7 +174,7 @@ type accessState struct {
 
 func newAccessState(config metadata.BrokerConfig, acls []metadata.ACL, absentUsers []string) (accessState, error) {
 	s := accessState{authorizer: authorizer.New(config), byPattern: map[metadata.ResourcePattern][]metadata.ACL{}, absent: map[string]bool{}}
-	records := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelOperations}}
+	var records []metadata.Record
 	for _, a := range acls {
 		records = append(records, &metadata.ACLChange{ACL: a})
 		s.byPattern[a.ResourcePattern] = append(s.byPattern[a.ResourcePattern], a)

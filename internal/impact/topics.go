@@ -59,6 +59,12 @@ func ReleaseHold(topic string) Effect {
 	return Effect{Kind: Irreversible, Subject: topic, Topic: topic, Reason: reason}
 }
 
+// ResumeCleanup returns the effect of ending the hold of a migration.
+func ResumeCleanup() Effect {
+	const reason = "retention and compaction delete the records that their settings do not keep, and the offsets of idle groups expire"
+	return Effect{Kind: Irreversible, Subject: "all topics", Reason: reason}
+}
+
 // Purge returns the effects of erasing a topic from the trash.
 func Purge(topic string) []Effect {
 	return []Effect{{Kind: Irreversible, Subject: topic, Reason: "the deleted topic is erased with all its records"}}

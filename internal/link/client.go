@@ -10,14 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
-// ErrUnsupported means that a broker is not pawl, or is of a release without links.
-var ErrUnsupported = fmt.Errorf("cluster links need pawl brokers at %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelLinks)
+// ErrUnsupported means that a broker is not pawl.
+var ErrUnsupported = errors.New("cluster links need pawl brokers")
 
 // Fenced returns a transport to the destination that adds a fence to every request that can change it.
 func Fenced(t kclient.Transport, fence linkwire.Fence) kclient.Transport {

@@ -191,7 +191,7 @@ func TestLowestDeleteRetentionOfTheSourceCounts(t *testing.T) {
 			if stored != nil {
 				p.topic.ID = metadata.TopicID{1, 1}
 				image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-					&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "l"},
+					&metadata.Link{ID: 1, Name: "l"},
 					&metadata.AddTopic{ID: p.topic.ID, Name: "t", Configs: p.topic.Configs}, &metadata.Partition{Topic: p.topic.ID, Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, Leader: 1},
 					&metadata.Mirror{Topic: p.topic.ID, Link: 1}, &metadata.MirrorCheckpoint{Topic: p.topic.ID, Version: 1, Data: stored},
 				})

@@ -104,8 +104,6 @@ func (e *Engine) replicationOf(name string) int16 {
 func proposedLink(image metadata.Image, p Proposal, secret []byte) (*metadata.Link, error) {
 	existing, exists := image.Link(p.Name)
 	switch {
-	case image.FeatureLevel() < metadata.LevelLinks:
-		return nil, ErrUnsupported
 	case exists && !p.Update:
 		return nil, kclient.BrokerError(kerr.DuplicateResource.Code, new("link "+p.Name+" already exists; pawl link update changes it"))
 	case !p.Update:

@@ -108,7 +108,7 @@ func (l namedLog) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
 func TestRoundsStoreTheResultOfAKeySearch(t *testing.T) {
 	id := metadata.TopicID{1, 1}
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "l"},
+		&metadata.Link{ID: 1, Name: "l"},
 		&metadata.AddTopic{ID: id, Name: "t"}, &metadata.Partition{Topic: id, Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, Leader: 1},
 		&metadata.Mirror{Topic: id, Link: 1}, &metadata.MirrorCheckpoint{Topic: id, Version: 1, Data: []byte(`{"holes":3}`)},
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -96,7 +95,7 @@ func (s *syncer) compareExternalRegistry(advice string) error {
 
 // reserveID makes the registry issue only higher ids. Records may have an id even if its schema was permanently deleted.
 func (s *syncer) reserveID(id int32) error {
-	if id <= 0 || s.mode == dryRun || s.image.FeatureLevel() < metadata.LevelGuards { // older brokers would reject the import of that id
+	if id <= 0 || s.mode == dryRun {
 		return nil
 	}
 	reserved := registry.Snapshot{Entries: registrywire.Entries{Schemas: []registrywire.Schema{{ID: schema.ID(id)}}}}

@@ -135,7 +135,7 @@ func (s *syncer) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error
 		return groups, err
 	}
 	// A broker silently omits the groups of a shard that it does not lead yet, or any more.
-	if reader.byShard = s.source.Level >= metadata.LevelObjectStorage && s.source.mayDescribe; reader.byShard {
+	if reader.byShard = s.source.isPawl() && s.source.mayDescribe; reader.byShard {
 		return reader.read(shards.Leaders)
 	}
 	coordinators := slices.Compact(slices.Sorted(slices.Values(shards.Leaders)))

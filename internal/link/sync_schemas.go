@@ -31,7 +31,7 @@ func (s *syncer) readRegistryEnds(sourceTopic string) (ends registryEnds) {
 
 // syncSchemas adds what the registry lacks of a pawl source's. It deletes and changes nothing.
 func (s *syncer) syncSchemas() error {
-	if s.source.Level < metadata.LevelSchemas {
+	if !s.source.isPawl() {
 		return s.checkExternalRegistry()
 	}
 	topics, err := s.source.topicsAt(s.source.Node, metadata.Schemas)

@@ -36,6 +36,9 @@ func (v *sourceView) read(turn int) error {
 	if v.Features, err = clustermeta.ReadFeatures(v.Admin, "link"); err != nil {
 		return err
 	}
+	if v.isPawl() && v.Level < minSourceLevel {
+		return fmt.Errorf("the source is at %s %d, and a link needs %d; upgrade it", metadata.FeatureName, v.Level, minSourceLevel)
+	}
 	if err = v.barrier(); err != nil && !isUnavailable(err) {
 		return err
 	}
@@ -47,10 +50,13 @@ func (v *sourceView) read(turn int) error {
 	return nil
 }
 
+// minSourceLevel is the first level at which pawl serves all that a link asks of its source.
+const minSourceLevel metadata.FeatureLevel = 13
+
 // barrier needs Describe on the cluster. Kafka would take a Barrier for a change, so its broker proves only that it
 // reaches the controller.
 func (v *sourceView) barrier() error {
-	if v.Level >= metadata.LevelSafeguards {
+	if v.isPawl() {
 		return Barrier(v.Client, v.Node)
 	}
 	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: controllerTimeoutMillis, Topics: []kmsg.ListPartitionReassignmentsRequestTopic{}}

@@ -8,7 +8,6 @@ import (
 
 func TestCatalogKeepsARetentionOutOfEffect(t *testing.T) {
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelObjectStorage},
 		&metadata.AddTopic{ID: metadata.TopicID{1}, Name: "t", Configs: []metadata.Config{{Name: "remote.storage.enable", Value: "true"}}},
 	})
 	if err != nil {

@@ -30,7 +30,7 @@ type Cleanup struct {
 	FlushMillis, FlushMessages int64
 	// OneWrongClock confines wall-clock steps to one node: 0 or 1.
 	OneWrongClock int64
-	// Upgrade, if not 0, starts the cluster at the base feature level. With 1 an operator raises the level
+	// Upgrade, if not 0, starts the cluster at the feature level of the previous release. With 1 an operator raises the level
 	// during the run, and with 2 the cluster stays at it.
 	Upgrade int64
 	// OpenFiles bounds each node's descriptor cache.

@@ -121,14 +121,10 @@ func (b *builder) constrainDataLoss() {
 }
 
 func (b *builder) constrainWorkloads() {
-	upgrade, expiry := &b.Cleanup.Upgrade, &b.Cleanup.ProducerExpiryMillis
+	expiry := &b.Cleanup.ProducerExpiryMillis
 	if *expiry > 0 && b.Idempotent > 0 {
 		b.unsupported("an idempotent producer that retries after its id has expired stores duplicates",
 			func() { b.Producers, b.Idempotent = b.Producers+b.Idempotent, 0 }, zero(expiry), zero(&b.Idempotent))
-	}
-	if b.Tiering.Percent+b.Degradation.DemotionMillis+b.Clients.Principals > 0 && b.FeatureLevels() == BaseLevel {
-		b.invalid("the base feature level lacks tiering, demotion and ACLs",
-			set(upgrade, int64(UpgradedLevel)), zero(&b.Tiering.Percent, &b.Degradation.DemotionMillis, &b.Clients.Principals))
 	}
 	usePrincipals := func() { b.Clients.Principals, b.Access.AllowIfNoACL = 1, 0 }
 	if b.Clients.Principals > 0 && b.Access.AllowIfNoACL > 0 {
@@ -163,10 +159,6 @@ func (b *builder) constrainTimeouts() {
 	}
 	if *stage > 0 && b.changedBy(b.useShortTimeouts) {
 		b.unsupported("the timeouts must let the cluster adapt within a stage", b.useShortTimeouts, zero(stage))
-	}
-	if least := 2 * max(b.Timing.HeartbeatMillis, 100); b.FeatureLevels() != LatestLevel && b.Timing.LeaseMillis != 0 && b.PatienceMillis < least {
-		b.unsupported("at the base feature level, a read without a lease waits for a heartbeat, which the request timeout must allow for",
-			set(&b.PatienceMillis, least), zero(&b.Timing.LeaseMillis), zero(&b.Cleanup.Upgrade))
 	}
 	if b.Admission.MemoryBytes > 0 && b.Admission.FrameMillis == 0 {
 		b.unsupported("with limited request memory, abandoned requests must expire soon",

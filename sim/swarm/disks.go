@@ -6,8 +6,7 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 type Disks struct {
 	// More is the number of disks beside the one that holds the metadata log.
 	More int64
-	// MetadataOnly keeps replicas off the first disk: 0 or 1. It does not apply to runs that start
-	// at the base feature level.
+	// MetadataOnly keeps replicas off the first disk: 0 or 1.
 	MetadataOnly int64
 	// Late adds the other disks at a node's first restart: 0 or 1. It does not apply with
 	// MetadataOnly.

@@ -42,8 +42,8 @@ type FeatureLevels int64
 // The values of Cleanup.Upgrade.
 const (
 	LatestLevel   FeatureLevels = iota
-	UpgradedLevel               // the base level, until an operator raises it
-	BaseLevel
+	UpgradedLevel               // the floor, until an operator raises it
+	FloorLevel
 )
 
 // FeatureLevels returns Cleanup.Upgrade.

@@ -33,7 +33,7 @@ func drawScaling(seed uint64) Scaling {
 // no min.insync.replicas. Faults that destroy data are chosen for the run's replication, so the topic must then have the same.
 func (c *Config) Resizes() bool {
 	hasDefaults := c.Replication == 3 && c.MinISR == 2 && c.FeatureLevels() == LatestLevel
-	rebalances := c.Nodes > 1 && c.Operators > 0 && c.Scaling.PlanMillis > 0 && c.FeatureLevels() != BaseLevel
+	rebalances := c.Nodes > 1 && c.Operators > 0 && c.Scaling.PlanMillis > 0 && c.FeatureLevels() != FloorLevel
 	return c.Scaling.Resize > 0 && rebalances && (hasDefaults || !c.Destroys())
 }
 

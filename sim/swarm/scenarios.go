@@ -47,9 +47,8 @@ var scenarioSpecs = [...]scenarioSpec{
 	MajorityDown:   {name: "majority-down", minNodes: 3},
 	Leaks:          {name: "leaks", minNodes: 2, prepare: func(c *Config) { c.FreeMillis = min(c.FreeMillis, 1000) }},
 	GroupChanges:   {name: "group-changes", prepare: func(c *Config) { c.Members = cmp.Or(c.Members, 3) }},
-	NotifierOutage: {name: "notifier-outage", minNodes: 3, exclusive: true, prepare: (*Config).leaveBaseLevel},
+	NotifierOutage: {name: "notifier-outage", minNodes: 3, exclusive: true},
 	FailedDisk: {name: "failed-disk", exclusive: true, prepare: func(c *Config) {
-		c.leaveBaseLevel()
 		c.Disks.More, c.Disks.Late, c.Cleanup.LowSpace = max(c.Disks.More, 1+c.Disks.MetadataOnly), 0, 0
 	}},
 	ChangeAddresses:     {name: "change-addresses", minNodes: 2, exclusive: true},
@@ -62,7 +61,7 @@ var scenarioSpecs = [...]scenarioSpec{
 		}
 	}},
 	UncleanCompacted: {name: "unclean-compacted", minNodes: 3, exclusive: true, prepare: func(c *Config) {
-		c.Cleanup.Topics, c.Cleanup.Unclean, c.Cleanup.Upgrade = max(c.Cleanup.Topics, 1), 1, int64(LatestLevel)
+		c.Cleanup.Topics, c.Cleanup.Unclean = max(c.Cleanup.Topics, 1), 1
 	}},
 	IntrusiveSettings: {name: "intrusive-settings", minNodes: 2, prepare: func(c *Config) {
 		c.Search.ReconfigureMillis = cmp.Or(c.Search.ReconfigureMillis, 200)
@@ -100,9 +99,6 @@ func (c *Config) prepareScenario() {
 	}
 }
 
-func (c *Config) leaveBaseLevel() { c.Cleanup.Upgrade = min(c.Cleanup.Upgrade, int64(UpgradedLevel)) }
-
 func (c *Config) enableScrub() {
-	c.leaveBaseLevel()
 	c.Scrub = Scrub{cmp.Or(c.Scrub.BytesPerSecond, 8<<20), cmp.Or(c.Scrub.IntervalMillis, 1500)}
 }

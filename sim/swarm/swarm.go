@@ -12,8 +12,8 @@
 //     stages instead stacks a few long faults (Search.StageMillis).
 //   - The lossy topic is an extra one whose settings permit the loss of records (Config.Lax). If it has
 //     pawl.flush=os, it is not synced, and the run avoids other load, whose syncs would make it durable too.
-//   - The base feature level is the oldest metadata version. Runs that test upgrades start at it
-//     (Cleanup.Upgrade), and lack the newer features at first.
+//   - The floor is the highest feature level of the previous release. Runs that test upgrades start at it
+//     (Cleanup.Upgrade).
 //   - The text form of a Config consists of words, each name=value. All values but that of scenario are integers.
 //
 // Source: Groce et al., "Swarm Testing", ISSTA 2012.

@@ -54,7 +54,7 @@ func (c *Config) drawTransactions(seed uint64) {
 // faults, and single nodes, which recover at once.
 func (c *Config) drawMoreTransactions(seed uint64) {
 	paced := c.Search.Burst > 0 && c.Search.StageMillis == 0 || c.Nodes == 1
-	if paced && c.FeatureLevels() == LatestLevel && c.Transactions.Writers == 0 {
+	if paced && c.Transactions.Writers == 0 {
 		c.Transactions.Writers = pick(kernel.Stream(seed, "swarm more transactions"), 0, 0, 0, 0, 2, 4)
 	}
 }

@@ -4,10 +4,10 @@ import "testing"
 
 func TestQueueOverlapsOnlyCommitGroups(t *testing.T) {
 	var q Queue
-	q.Add(Flush{}, Upgrade{})
+	q.Add(Flush{}, Space{})
 	q.Began(false, q.Take()[1:])
 	q.Add(Space{})
-	if jobs := q.Take(); len(jobs) != 2 || jobs[0] != Job(Upgrade{}) || q.RunsAlone(jobs) || q.Runnable() {
+	if jobs := q.Take(); len(jobs) != 2 || jobs[0] != Job(Space{}) || q.RunsAlone(jobs) || q.Runnable() {
 		t.Fatalf("%v must wait, in order, for the group in flight", jobs)
 	}
 	q.Finished()

@@ -92,14 +92,6 @@ func (j SaveQuorum) String() string {
 func (SaveQuorum) spec() spec                 { return spec{survives: noSpace} }
 func (j SaveQuorum) run(h *Holder, r *Result) { r.Err = h.store().SaveQuorum(j.Records, j.Replace) }
 
-// Upgrade switches the store to the newest format.
-type Upgrade struct{}
-
-func (Upgrade) Lane() Lane               { return Logs }
-func (Upgrade) String() string           { return "upgrade" }
-func (Upgrade) spec() spec               { return spec{} }
-func (Upgrade) run(h *Holder, _ *Result) { h.store().Upgrade() }
-
 // Space measures the disk. The result is zero if its size is unknown.
 type Space struct {
 	ListSetAside bool // also set Result.SetAside, unless that directory is unreadable

@@ -288,8 +288,7 @@ func TestWritesInFlightAreBounded(t *testing.T) {
 
 func TestUndeleteLooksForPendingDeadLetters(t *testing.T) {
 	h := newTestHost(t, 1, 1)
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards},
-		&metadata.ConfigureGroup{Group: "g", Name: "errors.deadletterqueue.topic.name", Value: "dlq.t"})
+	h.apply(&metadata.ConfigureGroup{Group: "g", Name: "errors.deadletterqueue.topic.name", Value: "dlq.t"})
 	h.apply(&metadata.SetTrash{Topic: topicID, Name: "t", Trash: metadata.Trash{Deletion: 1}})
 	inTrash := h.calls
 	h.apply(&metadata.SetTrash{Topic: topicID, Name: "t"})

@@ -82,7 +82,6 @@ func TestObjectsOfAnotherHistoryAreKept(t *testing.T) {
 // The clone is taken from a running cluster, and starts before that has renewed its claim.
 func TestCloneDeletesNothingUntilItIsAlone(t *testing.T) {
 	h := newHarness(t)
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
 	h.manager.SetController(true)
 	h.append(30)
 	h.advance(13 * time.Second)
@@ -171,7 +170,6 @@ func TestSkipKeepsTheIntactChunksOfACorruptObject(t *testing.T) {
 // A restarted node finds the duplicate long before it may delete anything.
 func TestDuplicateThatBecomesTheLastCopyIsKept(t *testing.T) {
 	h := newHarness(t)
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
 	h.append(30)
 	h.settle()
 	key := h.keysOf(isData)[0]
@@ -248,7 +246,6 @@ func TestCatalogHasTheRetentionThatTheTrashHolds(t *testing.T) {
 	h := newHarness(t)
 	h.setConfig("retention.bytes", "300")
 	h.setConfig("remote.log.copy.disable", "true")
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
 	h.apply(&metadata.SetTrash{Topic: testLog.Topic, Name: "t", Trash: metadata.Trash{Held: metadata.Retention{Millis: -1, Bytes: 9000}}})
 	want := map[string]string{"remote.storage.enable": "true", "remote.log.copy.disable": "true", "retention.ms": "-1", "retention.bytes": "9000"}
 	if got := storeclaim.TopicsOf(h.image, h.broker)[0].Configs; !maps.Equal(got, want) {

@@ -69,7 +69,7 @@ func newHarness(t rapid.TB, settings ...metadata.Config) *harness {
 	h.must(err)
 	self := []metadata.NodeID{1}
 	h.image, _, err = metadata.Apply(h.image, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelObjectStorage}, &metadata.RegisterBroker{Node: 1},
+		&metadata.RegisterBroker{Node: 1},
 		&metadata.AddTopic{ID: testLog.Topic, Name: "t", Configs: []metadata.Config{
 			{Name: "local.retention.bytes", Value: "300"}, {Name: "remote.storage.enable", Value: "true"},
 		}},

@@ -294,7 +294,6 @@ func TestPartsReader(t *testing.T) {
 
 func TestNewFollowerSkipsUploadedRecordsThatItsLeaderIsDeleting(t *testing.T) {
 	h := newHarness(t, metadata.Config{Name: "follower.fetch.last.tiered.offset.enable", Value: "true"})
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelGuards})
 	h.append(21)
 	h.settle()
 	h.raiseStart(h.remote().End())

@@ -120,8 +120,8 @@ func electAll(ctx context.Context, a *cli.App, admin *kadm.Client) error {
 // checkReplicaFlagSupported rejects a cluster that would ignore wire.TagReplica.
 func checkReplicaFlagSupported(ctx context.Context, client *kgo.Client) error {
 	s, err := fetchState(ctx, client)
-	if err == nil && s.featureLevels(ctx, client).finalized < metadata.LevelRecovery {
-		err = fmt.Errorf("--replica needs %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelRecovery)
+	if err == nil && s.featureLevels(ctx, client).finalized < metadata.FloorLevel {
+		err = fmt.Errorf("--replica needs a pawl cluster at %s %d or higher", metadata.FeatureName, metadata.FloorLevel)
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -70,19 +69,12 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	if err != nil {
 		return nil, err
 	}
-	// Derive the report from Kafka's APIs if the brokers have no monitor, or if the feature level is too low
-	// for the status to include the other nodes' reports. Without a controller those APIs reveal even less
-	// than such a partial status, so the status is used then.
-	lacksOtherNodes := status != nil && status.Partial && len(status.Nodes) > 1
-	if status == nil || lacksOtherNodes && status.Controller >= 0 {
+	// Derive the report from Kafka's APIs if the brokers have no monitor.
+	if status == nil {
 		if isHidden, _ := hidden.Topics(ctx, client); isHidden {
 			fmt.Fprintln(a.Err, "warning: this covers only the topics that you may describe")
 		}
-		report, err := deriveHealth(ctx, client, a.Admin(client))
-		if err == nil && status != nil {
-			report.addUnregistered(status)
-		}
-		return report, err
+		return deriveHealth(ctx, client, a.Admin(client))
 	}
 	report := &healthReport{Problems: status.Problems, Notices: status.Notices, Omitted: status.Omitted, partitions: status.Partitions}
 	report.Advice, report.AdviceOmitted = status.Advice, status.AdviceOmitted
@@ -97,9 +89,8 @@ func checkHealth(ctx context.Context, a *cli.App, client *kgo.Client) (*healthRe
 	report.brokers = len(s.brokers)
 	// Add a notice if the brokers support a higher feature level than the cluster has finalized.
 	if status.Controller >= 0 {
-		severalDirs := slices.ContainsFunc(status.Nodes, func(n health.Node) bool { return len(n.LogDirs) > 1 })
 		levels := s.featureLevels(ctx, client)
-		report.Notices = append(report.Notices, levels.notices(severalDirs)...)
+		report.Notices = append(report.Notices, levels.notices()...)
 		examineFailures(ctx, client, levels.failures)
 		report.addUnreachable(levels.failures, len(levels.supported) > 0)
 	}

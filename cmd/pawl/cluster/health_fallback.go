@@ -34,9 +34,8 @@ func deriveHealth(ctx context.Context, client *kgo.Client, admin *kadm.Client) (
 		return nil, err
 	}
 	s.fullDisks, s.offlineDirs = probe.FaultyDirs(ctx, client, s.unfencedBrokers())
-	const severalDirs = false // this fallback does not count the nodes' data directories
 	return &healthReport{
-		Problems: append([]problem{}, s.problems(minISRs, time.Now())...), Notices: s.featureLevels(ctx, client).notices(severalDirs),
+		Problems: append([]problem{}, s.problems(minISRs, time.Now())...), Notices: s.featureLevels(ctx, client).notices(),
 		brokers: len(s.brokers), partitions: len(s.partitions),
 	}, nil
 }

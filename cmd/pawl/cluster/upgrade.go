@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +28,6 @@ type upgradeResult struct {
 	DryRun   bool                  `json:"dry_run"`
 	Upgraded bool                  `json:"upgraded"`
 	Blockers []upgradeBlocker      `json:"blockers"`
-	Cleanup  []cleanupEstimate     `json:"cleanup,omitzero"` // in a dry run
 }
 
 // upgradeBlocker is a reason why the level cannot be raised.
@@ -46,8 +44,7 @@ func upgradeCommand(a *cli.App) *cobra.Command {
 and support it. This cannot be undone: afterwards no node can return to an older release. The cluster does it by
 itself once all nodes have run the new release for a day, unless pawl.version.max is set.
 
-Level 2 starts retention and compaction, which delete records. --dry-run lists the affected partitions
-and changes nothing. Exits with 1 if a node blocks the upgrade.`,
+Exits with 1 if a node blocks the upgrade.`,
 		Example: `  pawl cluster upgrade --dry-run
   pawl cluster upgrade`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,7 +65,7 @@ and changes nothing. Exits with 1 if a node blocks the upgrade.`,
 			return fmt.Errorf("%w: %s", errUpgradeBlocked, strings.Join(reasons, "; "))
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the nodes and list what would be deleted, without changing anything")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the nodes, without changing anything")
 	return cmd
 }
 
@@ -80,14 +77,16 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 		return err
 	}
 	levels := s.featureLevels(ctx, client)
-	// A cluster that reports no level is at LevelBase. One that is newer than this program keeps its level.
-	r.From = max(levels.finalized, metadata.LevelBase)
+	r.From = levels.finalized
+	if r.From < metadata.FloorLevel {
+		return belowFloorError(r.From)
+	}
+	// A cluster that is newer than this program keeps its level.
 	r.To = max(r.From, metadata.NewestLevel)
 	if r.From == r.To {
 		return nil
 	}
-	// The controller checks the nodes too, but one of an old release does not support UpdateFeatures. A node
-	// that is not fenced and did not respond is left to the controller's check.
+	// A node that is not fenced and did not respond is left to the controller's check.
 	for _, b := range s.brokers {
 		level, responded := levels.supported[b.id]
 		switch {
@@ -97,16 +96,17 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 			r.Blockers = append(r.Blockers, upgradeBlocker{&b.id, fmt.Sprintf("node %d supports at most level %d (restart it with this release, or without "+metadata.PinConfig+")", b.id, level)})
 		}
 	}
-	if len(r.Blockers) == 0 {
-		if err := r.updateFeatures(ctx, client, timeoutMillis); err != nil {
-			return err
-		}
+	if len(r.Blockers) > 0 {
+		return nil
 	}
-	// Reaching LevelCleanup starts retention and compaction, so a dry run shows what they would delete.
-	if r.DryRun && r.From < metadata.LevelCleanup {
-		r.Cleanup, err = s.estimateCleanup(ctx, client, time.Now())
+	return r.updateFeatures(ctx, client, timeoutMillis)
+}
+
+func belowFloorError(level metadata.FeatureLevel) error {
+	if level == 0 {
+		return fmt.Errorf("no broker reports a %s: the cluster is starting, is not pawl, or runs release 0.1.0", metadata.FeatureName)
 	}
-	return err
+	return metadata.MigrationError(level)
 }
 
 // updateFeatures sends UpdateFeatures (KIP-584). If the controller rejects the level with an explanation,
@@ -145,9 +145,6 @@ func (r *upgradeResult) print(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "dry run: %s can be raised from %d to %d\n", r.Feature, r.From, r.To)
 	}
-	if r.Cleanup != nil {
-		printCleanup(w, r.Cleanup)
-	}
 }
 
 // featureLevels is what the brokers report in ApiVersions.
@@ -157,8 +154,7 @@ type featureLevels struct {
 	failures  map[int32]error                 // by broker, if the request failed
 }
 
-// featureLevels asks the unfenced brokers for their levels, and omits those that do not respond in time. A
-// broker that does not list the feature supports only LevelBase.
+// featureLevels asks the unfenced brokers for their levels, and omits those that do not respond in time.
 func (s *clusterState) featureLevels(ctx context.Context, client *kgo.Client) featureLevels {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
@@ -173,7 +169,7 @@ func (s *clusterState) featureLevels(ctx context.Context, client *kgo.Client) fe
 		if r.Err != nil || r.Response.ErrorCode != 0 {
 			continue
 		}
-		levels.supported[r.Node] = metadata.LevelBase
+		levels.supported[r.Node] = 0
 		for _, f := range r.Response.SupportedFeatures {
 			if f.Name == metadata.FeatureName {
 				levels.supported[r.Node] = metadata.FeatureLevel(f.MaxVersion)
@@ -188,9 +184,8 @@ func (s *clusterState) featureLevels(ctx context.Context, client *kgo.Client) fe
 	return levels
 }
 
-// notices returns a notice if a broker supports a higher level than the cluster's. severalDirs
-// says that a node is known to have more than one data directory.
-func (l featureLevels) notices(severalDirs bool) []problem {
+// notices returns a notice if a broker supports a higher level than the cluster's.
+func (l featureLevels) notices() []problem {
 	newest := l.finalized
 	for _, level := range l.supported {
 		newest = max(newest, level)
@@ -198,13 +193,7 @@ func (l featureLevels) notices(severalDirs bool) []problem {
 	if l.finalized == 0 || newest == l.finalized {
 		return []problem{}
 	}
-	text := fmt.Sprintf("upgrade pending from %s %d to %d", metadata.FeatureName, l.finalized, newest)
-	if l.finalized < metadata.LevelCleanup {
-		text += ", so retention and compaction are off"
-	} else if severalDirs && l.finalized < metadata.LevelLogDirs {
-		text += ", so only the first data directory of a node gets replicas"
-	} else if l.finalized >= metadata.LevelClusterDefaults {
-		text += ", which happens a day after all nodes run the new release without " + metadata.PinConfig
-	}
+	text := fmt.Sprintf("upgrade pending from %s %d to %d, which happens a day after all nodes run the new release without %s",
+		metadata.FeatureName, l.finalized, newest, metadata.PinConfig)
 	return []problem{{Kind: upgradePending, Text: text + ": see pawl cluster upgrade --dry-run"}}
 }

@@ -1,12 +1,12 @@
 package cluster
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -38,45 +38,16 @@ func realBroker(t *testing.T, configure func(*standalone.Config)) (pawl, *kgo.Cl
 	return pawl{t: t, brokers: b.Addr()}, client
 }
 
-func TestUpgradeListsWhatExpiresAndRaisesTheLevel(t *testing.T) {
-	p, client := realBroker(t, func(c *standalone.Config) { c.Node.BootstrapLevel = metadata.LevelBase })
-	day := 24 * time.Hour
-	for topic, config := range map[string][2]string{
-		"by-size":   {"retention.bytes", "10"},
-		"by-time":   {"retention.ms", "86400000"},
-		"compacted": {"cleanup.policy", "compact"},
-		"kept":      {"retention.ms", "-1"},
-		"recent":    {"cleanup.policy", "delete"},
-	} {
-		if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, map[string]*string{config[0]: &config[1]}, topic); err != nil {
-			t.Fatal(err)
-		}
-		for _, age := range []time.Duration{3 * day, 2 * day, 0} {
-			r := &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: time.Now().Add(-age)}
-			if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-
+func TestUpgradeRaisesTheLevel(t *testing.T) {
+	p, _ := realBroker(t, func(c *standalone.Config) { c.Node.BootstrapLevel = metadata.FloorLevel })
 	dry := decode[upgradeResult](t, p.ok("upgrade", "--dry-run", "--json"))
-	if dry.Upgraded || dry.From != metadata.LevelBase || dry.To != metadata.NewestLevel || len(dry.Cleanup) != 3 {
+	if dry.Upgraded || dry.From != metadata.FloorLevel || dry.To != metadata.NewestLevel {
 		t.Fatalf("dry run: %+v", dry)
 	}
-	if e := dry.Cleanup[0]; e.Topic != "by-size" || e.ExcessBytes != e.Bytes-10 || e.ExpiredRecords != 0 {
-		t.Errorf("by size: %+v", e)
-	}
-	if e := dry.Cleanup[1]; e.Topic != "by-time" || e.Records != 3 || e.ExpiredRecords != 2 {
-		t.Errorf("by time: %+v", e)
-	}
-	if e := dry.Cleanup[2]; e.Topic != "compacted" || !e.Compact || e.ExpiredRecords != 0 {
-		t.Errorf("compacted: %+v", e)
-	}
-
 	for _, step := range [][2]string{
-		{"upgrade --dry-run", "up to 2 records expire"},
+		{"upgrade --dry-run", "can be raised"},
 		{"health", "notice: upgrade pending"},
-		{"upgrade", "raised pawl.version from 1"},
+		{"upgrade", fmt.Sprint("raised pawl.version from ", metadata.FloorLevel)},
 		{"upgrade", "is already"},
 	} {
 		if got := p.ok(strings.Fields(step[0])...); !strings.Contains(got, step[1]) {
@@ -89,9 +60,9 @@ func TestUpgradeListsWhatExpiresAndRaisesTheLevel(t *testing.T) {
 }
 
 func TestOldNodeBlocksUpgrade(t *testing.T) {
-	p, _ := realBroker(t, func(c *standalone.Config) { c.Node.MaxLevel = metadata.LevelBase })
-	p.refused(cli.ExitFailure, "node 1 supports at most level 1", "upgrade")
-	p.refused(cli.ExitFailure, "node 1 supports at most level 1", "upgrade", "--dry-run")
+	p, _ := realBroker(t, func(c *standalone.Config) { c.Node.MaxLevel = metadata.FloorLevel })
+	p.refused(cli.ExitFailure, fmt.Sprint("node 1 supports at most level ", metadata.FloorLevel), "upgrade")
+	p.refused(cli.ExitFailure, fmt.Sprint("node 1 supports at most level ", metadata.FloorLevel), "upgrade", "--dry-run")
 }
 
 func TestHealthReportsFullDisk(t *testing.T) {
@@ -110,16 +81,4 @@ func TestHealthReportsFullDisk(t *testing.T) {
 			t.Fatalf("exit %d: %s", code, out)
 		}
 	}
-}
-
-func TestReservedTopicBlocksUpgrade(t *testing.T) {
-	p, client := realBroker(t, func(c *standalone.Config) { c.Node.BootstrapLevel = metadata.LevelCompatibility })
-	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, metadata.ShareGroupState); err != nil {
-		t.Fatal(err)
-	}
-	p.refused(cli.ExitFailure, "pawl topic delete "+metadata.ShareGroupState+" --force", "upgrade")
-	if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), metadata.ShareGroupState); err != nil {
-		t.Fatal(err)
-	}
-	p.ok("upgrade")
 }

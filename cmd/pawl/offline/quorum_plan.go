@@ -84,7 +84,7 @@ type offlinePartition struct {
 // newQuorumPlan classifies every partition by whether the stopped node, whose data directory is dir, has all
 // of its committed records.
 func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) *quorumPlan {
-	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}, HoldsRetention: node.HoldsRetention()}
+	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}, HoldsRetention: true}
 	for t := range node.Image.AllTopics() {
 		for p := range node.Image.Partitions(t.ID) {
 			if node.HasAllCommitted(p) {
@@ -113,12 +113,10 @@ The best survivor has the highest last term and, among those, the highest last e
 Whatever the cluster did after this node last heard from a controller is lost: changes of topics, settings, users and
 ACLs, and records that were written without this node.
 `, p.Node, p.Backup)
-	if p.HoldsRetention {
-		fmt.Fprint(w, `
+	fmt.Fprint(w, `
 A longer retention may be among those changes, so retention and the trash delete nothing for a day, unless a disk fills.
 Check the settings, and end the wait with pawl cluster config --now.
 `)
-	}
 	if len(p.Offline) == 0 {
 		return
 	}

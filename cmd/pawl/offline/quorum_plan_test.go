@@ -11,7 +11,7 @@ import (
 
 func TestRecoveryPlanUnderQuorumCommit(t *testing.T) {
 	topic, all := metadata.TopicID{1}, []metadata.NodeID{1, 2, 3}
-	records := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.AddTopic{ID: topic, Name: "t"}}
+	records := []metadata.Record{&metadata.AddTopic{ID: topic, Name: "t"}}
 	for i, leader := range all[:2] {
 		records = append(records, &metadata.Partition{Topic: topic, Index: int32(i), Replicas: all, ISR: all, Leader: leader,
 			Quorum: metadata.QuorumCommit{MaxBehind: 1, Leader: leader, NextLeader: leader}})

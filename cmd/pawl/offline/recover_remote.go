@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/objstore"
@@ -102,8 +101,7 @@ func (p *remotePlan) prepare(url objstore.URL, names []string) error {
 	}
 	catalogs := slices.Concat(p.claims, retired)
 	if len(catalogs) == 0 {
-		return fmt.Errorf("%s has no catalog of another cluster's tiered topics, which clusters write from %s %d on; pawl dump --records reads any object",
-			url, metadata.FeatureName, metadata.LevelSafeguards)
+		return fmt.Errorf("%s has no catalog of another cluster's tiered topics, which clusters write from release 0.4.0 on; pawl dump --records reads any object", url)
 	}
 	eligible := catalogs
 	if p.chosen != "" {

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/hidden"
@@ -94,7 +93,7 @@ func (c *storeCluster) describe(ctx context.Context, client *kgo.Client) error {
 	}
 	lineage, ok := wire.GetTagBytes(&resp.UnknownTags, wire.TagStoreClaims)
 	if !ok {
-		return fmt.Errorf("the cluster needs %s %d; see pawl cluster upgrade", metadata.FeatureName, metadata.LevelSafeguards)
+		return errors.New("this needs a pawl cluster")
 	}
 	storeID, _ := wire.GetTag(&resp.UnknownTags, wire.TagStoreID)
 	c.id, c.brokers, c.lineage, c.storeID = resp.ClusterID, len(resp.Brokers), storeclaim.ParseLineage(string(lineage)), objstore.StoreID(storeID)

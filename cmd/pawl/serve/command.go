@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/host"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/config"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
@@ -22,7 +23,7 @@ import (
 func Command(a *cli.App) *cobra.Command {
 	var flags config.Flags
 	var format string
-	var checkOnly bool
+	var checkOnly, upgrade bool
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a broker",
@@ -59,7 +60,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 			if err != nil {
 				return cli.Usage("%v", err)
 			}
-			opts.cgroupLimitBytes = flags.MemoryLimitBytes
+			opts.cgroupLimitBytes, opts.broker.Node.Upgrade = flags.MemoryLimitBytes, upgrade
 			if !checkOnly {
 				log.Info("starting", slog.String("version", cli.BuildVersion().String()))
 			}
@@ -76,8 +77,10 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 			if err == nil {
 				linger()
 			}
-			if errors.Is(err, broker.ErrMetadataLogElsewhere) || errors.Is(err, host.ErrDirectoryList) || errors.Is(err, broker.ErrMissingAuthorizer) {
-				return cli.Usage("%v", err)
+			for _, needsOperator := range []error{broker.ErrMetadataLogElsewhere, host.ErrDirectoryList, broker.ErrMissingAuthorizer, metadata.ErrNeedsMigration} {
+				if errors.Is(err, needsOperator) {
+					return cli.Usage("%v", err)
+				}
 			}
 			return err
 		},
@@ -85,6 +88,7 @@ Configuration keys have Kafka's names (docs/reference/configuration.md). In orde
 	flags.Register(cmd.Flags())
 	cmd.Flags().StringVar(&format, "log", "text", "log format: text or json")
 	cmd.Flags().BoolVar(&checkOnly, "check", false, "only check the settings and their security files, and exit with 2 if they are invalid; safe beside a running node")
+	cmd.Flags().BoolVar(&upgrade, "upgrade", false, "migrate a cluster that is too old for a rolling upgrade; stop all its nodes and take a cold backup first")
 	return cmd
 }
 

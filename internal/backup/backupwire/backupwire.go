@@ -1,5 +1,5 @@
-// Package backupwire defines the tagged fields (KIP-482) by which backup and restore extend Kafka's requests. They
-// need the feature level metadata.LevelObjectStorage. internal/backup/DESIGN.md explains their use.
+// Package backupwire defines the tagged fields (KIP-482) by which backup and restore extend Kafka's requests.
+// internal/backup/DESIGN.md explains their use.
 package backupwire
 
 import (

@@ -1,5 +1,5 @@
-// Package linkwire defines the tagged fields (KIP-482) by which cluster links extend Kafka's requests. They need the
-// feature level metadata.LevelLinks. internal/link/DESIGN.md explains their use.
+// Package linkwire defines the tagged fields (KIP-482) by which cluster links extend Kafka's requests.
+// internal/link/DESIGN.md explains their use.
 package linkwire
 
 import (

@@ -114,7 +114,7 @@ type Response struct {
 
 var (
 	// ErrFeatureLevel means that the cluster has no schema registry.
-	ErrFeatureLevel = errors.New("the schema registry needs a pawl cluster at pawl.version 12; run pawl cluster upgrade")
+	ErrFeatureLevel = errors.New("the schema registry needs a pawl cluster")
 	// ErrNotExecuted is the error of a request that has not reached the coordinator. After any other retriable error
 	// of Kafka's, a write may have taken effect.
 	ErrNotExecuted = kerr.CoordinatorLoadInProgress
@@ -191,7 +191,7 @@ func ResponseOf(resp kmsg.Response) (Response, error) {
 	}
 	payload, present := payloadOf(&carrier.UnknownTags, tag)
 	switch err := kerr.TypedErrorForCode(carrier.ErrorCode); {
-	case err == kerr.UnsupportedVersion, err == nil && !present: // an older broker ignores the field
+	case err == kerr.UnsupportedVersion, err == nil && !present: // Kafka ignores the field
 		return Response{}, ErrFeatureLevel
 	case err != nil && carrier.ErrorMessage != nil:
 		return Response{}, &brokerError{err, *carrier.ErrorMessage}

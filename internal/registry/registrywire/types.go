@@ -1,5 +1,5 @@
 // Package registrywire defines the data of the schema registry, and the private requests by which its coordinator is
-// reached. They need the feature level metadata.LevelSchemas. internal/registry/DESIGN.md explains their use.
+// reached. internal/registry/DESIGN.md explains their use.
 package registrywire
 
 import (

@@ -20,7 +20,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
-	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -68,10 +67,9 @@ func (m *Machine) initDrives() {
 	}
 }
 
-// MetadataOnly reports whether the first disk of each machine gets no replicas. That is never so in a cluster that
-// starts at the base feature level (Cleanup.Upgrade is not 0), where only the first disk can hold them.
+// MetadataOnly reports whether the first disk of each machine gets no replicas.
 func (c *Cluster) MetadataOnly() bool {
-	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1 && c.Config.FeatureLevels() == swarm.LatestLevel
+	return c.Config.Disks.More > 0 && c.Config.Disks.MetadataOnly == 1
 }
 
 // newDirID returns a unique directory id. It includes m.Generation, which increases whenever a process starts or
@@ -186,7 +184,7 @@ func (m *Machine) SetPresence(dir job.Dir, p Presence) {
 // single directory without an id. If a disk is missing, configureDirs schedules the restart that brings it
 // back.
 func (m *Machine) configureDirs(cfg *broker.Config) int {
-	configured := len(m.drives) > 1 && !m.OldRelease
+	configured := len(m.drives) > 1
 	if configured {
 		cfg.DataDir, cfg.DataDirID = DirPath(0), m.drives[0].id
 		cfg.MetadataOnly = m.cluster.MetadataOnly()
@@ -233,7 +231,7 @@ func (d *drive) resetForProcess(errorsSoFar int64) {
 // log.dirs after the machine's first start.
 func (m *Machine) LacksDisk() bool {
 	return m.volumeHidden || slices.ContainsFunc(m.drives, func(d drive) bool {
-		return d.failed || d.presence == Unconfigured && m.Generation > 1 && !m.OldRelease
+		return d.failed || d.presence == Unconfigured && m.Generation > 1
 	})
 }
 

@@ -201,9 +201,9 @@ func (c *Cluster) TraceState() {
 }
 
 // HealsFiles reports whether the cluster must heal one node's corrupted files without an operator. That
-// needs other nodes, corruption that cannot hit them all (Config.Ruin), and the feature level for repairs.
+// needs other nodes, and corruption that cannot hit them all (Config.Ruin).
 func (c *Cluster) HealsFiles() bool {
-	return len(c.Machines) > 1 && !c.Config.CorruptsAnyNode() && c.Check.Newest().FeatureLevel() >= metadata.LevelRecovery
+	return len(c.Machines) > 1 && !c.Config.CorruptsAnyNode()
 }
 
 // FindPartition returns the state of a partition in an image, by its topic's name.

@@ -133,6 +133,7 @@ func (m *Machine) checkExit(reason error) {
 	case c.Unmodelled && m.Node.Quorum() != nil && m.Node.Quorum().Fork() != nil: // most voters were restored from old copies
 	case m.OldRelease && errors.Is(reason, metadata.ErrUnsupportedLevel): // it started while the level was being raised
 		c.Count("upgrade: old release rejected")
+	case c.AwaitsMigration && errors.Is(reason, metadata.ErrNeedsMigration):
 	case strings.HasPrefix(reason.Error(), "disk: all of log.dirs are offline"):
 		// This is right only if the first disk takes no replicas and every other one has failed or is not
 		// configured.

@@ -77,7 +77,7 @@ type Machine struct {
 	CrashVariant                 uint64        // selects what a power cut leaves on the disk
 	DiskWasFull                  bool          // a fault has limited the disk's space at some time
 	Corrupted                    bool          // durable bytes were changed or made unreadable
-	OldRelease                   bool          // the latest process supports only the base feature level
+	OldRelease                   bool          // the latest process supports only metadata.FloorLevel
 	HoldDiskRepair               bool          // no restart is scheduled when a directory goes offline
 	HeldDown                     bool          // no process starts until ReleaseHold
 	// PeerAddressChanges is how often the machine's peer address has changed. It may change only while no process

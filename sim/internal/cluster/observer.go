@@ -186,7 +186,6 @@ func checkerHost(c *Cluster) replication.Host {
 		ReserveBytes:         c.Config.Cleanup.ReserveBytes,
 		Clock:                c.Clocks.bounds,
 		StartClock:           c.Clocks.startClock,
-		Level:                func(node int) metadata.FeatureLevel { return c.Machines[node].Node.Image().FeatureLevel() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
 		Status: func(node int, id storage.LogID) (partition.Glance, bool) {
 			return c.Machines[node].Node.Table().Glance(id)

@@ -32,8 +32,6 @@ const (
 	DelayStoreFault Name = "delay-store-fault"
 	// DelayStoreLimits says that reads of the object store wait for each other, because of a quota or a small cache.
 	DelayStoreLimits Name = "delay-store-limits"
-	// DelayThrottle says that a replica outside the ISR may be waiting for a throttle.
-	DelayThrottle Name = "delay-throttle"
 	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or hidden a volume from a start.
 	FailedDisk Name = "failed-disk"
 	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
@@ -60,7 +58,7 @@ const (
 func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
-		DelayCorruptFetch, DelayStoreFault, DelayStoreLimits, DelayThrottle,
+		DelayCorruptFetch, DelayStoreFault, DelayStoreLimits,
 		FailedDisk, LastCopyLost, LateReplica, LowSpace, ProducerExpiry, ReadError, ReplacedDisk, TrashEviction,
 	}
 }

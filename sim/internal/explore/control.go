@@ -165,7 +165,7 @@ func (d *decision) register(id metadata.NodeID, newDisk bool, damaged []wire.Dam
 	}
 	req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "broker", Port: uint16(id)}}
 	req.Features = []kmsg.BrokerRegistrationRequestFeature{
-		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.LevelBase), MaxSupportedVersion: int16(metadata.NewestLevel)},
+		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.FloorLevel), MaxSupportedVersion: int16(metadata.NewestLevel)},
 	}
 	wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(damaged))
 	if code := d.commit(d.RegisterBroker(d.image, req)).(*kmsg.BrokerRegistrationResponse).ErrorCode; code != 0 {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -27,7 +26,7 @@ const maxExtraDowntime = 6 * time.Second
 // from its peers.
 func (f *occurrence) corruptionIsTolerated() bool {
 	anyHeldDown := slices.ContainsFunc(f.cluster.Machines, func(m *cluster.Machine) bool { return m.HeldDown })
-	return !anyHeldDown && f.target.Node != nil && f.target.Node.Image().FeatureLevel() >= metadata.LevelRecovery
+	return !anyHeldDown && f.target.Node != nil
 }
 
 // rollBack copies a data directory, and later puts the copy or one file of it back. A single file is drawn

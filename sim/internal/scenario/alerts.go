@@ -19,7 +19,7 @@ func notifierOutage(e *env) {
 	if e.LivenessWaived() || !e.AllServing() {
 		return
 	}
-	if len(e.Machines[0].Voters()) < 3 || e.Check.Newest().FeatureLevel() < metadata.LevelOperations {
+	if len(e.Machines[0].Voters()) < 3 {
 		return
 	}
 	if !e.runs(swarm.NotifierOutage, kernel.Percent(e.Kernel.Stream("notifier outage"), 25)) {

@@ -22,9 +22,6 @@ func failedDisk(e *env) {
 	if e.LivenessWaived() || e.AnyCorrupted() || !e.AllServing() || e.HasOperators() {
 		return
 	}
-	if e.Check.Newest().FeatureLevel() < metadata.LevelLogDirs {
-		return
-	}
 	// The node needs two directories that may hold replicas, and must not be short of space. Sample(0)
 	// returns its statistics without the details.
 	dirs := m.Node.Sample(0).Dirs

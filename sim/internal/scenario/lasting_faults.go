@@ -188,8 +188,8 @@ func failOver(p *latencyProbe, replicas []metadata.NodeID, detection time.Durati
 func lostQuorum(p *latencyProbe) {
 	voters := p.Controller().Voters()
 	down := voters[:(len(voters)+1)/2]
-	// Some node must remain, and the feature level must allow reads without a quorum.
-	if len(down) == len(p.Machines) || p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
+	// Some node must remain.
+	if len(down) == len(p.Machines) {
 		return
 	}
 	p.healthy = slices.DeleteFunc(p.healthy, func(n metadata.NodeID) bool { return slices.Contains(down, n) })

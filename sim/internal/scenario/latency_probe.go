@@ -74,10 +74,6 @@ func (p *latencyProbe) close() {
 // extraLatency it is below the 500 ms after which a follower would fetch again without a wake-up.
 func (p *latencyProbe) latencyBound() time.Duration {
 	limit := 30*time.Millisecond + time.Duration(10*p.Config.NetMicros+10*p.Config.DiskMicros)*time.Microsecond + p.extraLatency
-	// With a short or no lease, a read at an old feature level waits until its leader is confirmed.
-	if p.Config.Timing.LeaseMillis != 0 && p.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
-		limit += heartbeatInterval // only the next heartbeat can do that
-	}
 	return limit
 }
 

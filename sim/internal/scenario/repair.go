@@ -23,7 +23,7 @@ func scatteredCorruption(e *env) {
 	image := e.Check.Newest()
 	rng := e.Kernel.Stream("scattered corruption")
 	topic, ok := image.Topic(cluster.MainTopic)
-	if !ok || image.FeatureLevel() < metadata.LevelRecovery || !e.selects(swarm.ScatteredCorruption, !e.shouldSkip("scattered corruption")) {
+	if !ok || !e.selects(swarm.ScatteredCorruption, !e.shouldSkip("scattered corruption")) {
 		return
 	}
 	id := storage.LogID{Topic: topic.ID, Partition: rng.Int32N(topic.Partitions)}

@@ -74,7 +74,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.conns = e.connect()
 	e.Boot()
 	e.await("the cluster forms", func() bool {
-		return e.image().FeatureLevel() == e.level && len(e.Controller().Voters()) == int(e.config.Voters)
+		return e.image().StoredLevel() == e.level && len(e.Controller().Voters()) == int(e.config.Voters)
 	})
 	e.settle()
 }
@@ -86,7 +86,7 @@ type bootstrapLevel struct {
 }
 
 func (o bootstrapLevel) Starting(_ *cluster.Machine, cfg *broker.Config) {
-	cfg.BootstrapLevel = o.level
+	cfg.BootstrapLevel = max(o.level, metadata.FloorLevel)
 }
 
 // fetcherSettings applies the settings of replica fetches, as a real host does.

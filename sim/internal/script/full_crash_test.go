@@ -113,7 +113,7 @@ func TestSoleReplicaDoesNotWaitTwiceForAVoter(t *testing.T) {
 	})
 }
 
-func TestLateReplicaKeepsItsTailOnlyWithoutASavedWatermark(t *testing.T) {
+func TestLateReplicaWithASavedWatermarkRejoins(t *testing.T) {
 	returnLate := func(e *env) {
 		e.config.MinISR = 2
 		e.boot(4, 1)
@@ -139,13 +139,6 @@ func TestLateReplicaKeepsItsTailOnlyWithoutASavedWatermark(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		returnLate(e)
 		e.await("the late replica rejoins", func() bool { return e.inSync(3) })
-		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
-	})
-	mustPlay(t, func(e *env) {
-		e.level = metadata.LevelWatermark - 1
-		returnLate(e)
-		e.never(5*time.Second, "the late replica rejoins", func() bool { return e.inSync(3) })
-		e.requireEqual("the late replica's log end", e.replica(3).LogEnd, 3)
 		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
 	})
 }

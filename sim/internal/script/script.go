@@ -63,6 +63,7 @@ var scripts = []script{
 	{"a broker is alive while its metadata moves", withholdMetadata},
 	{"a leader keeps its acknowledged records beside broken links", cutLeaderFromFollowers},
 	{"the feature level rises by itself only after its delay", upgradeWithoutOperator},
+	{"a migration needs consent, and deletes nothing", migrateOldCluster},
 }
 
 // ended is the panic that leaves a script after a violation.

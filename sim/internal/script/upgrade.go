@@ -23,7 +23,7 @@ func (r releases) Starting(m *cluster.Machine, cfg *broker.Config) {
 // upgradeWithoutOperator upgrades every node, and never asks for the new level. One node may be rolled back or stopped meanwhile.
 func upgradeWithoutOperator(e *env) {
 	const last = 3
-	e.level = pick(e.rng, metadata.NewestLevel-1, metadata.NewestLevel-1, metadata.LevelClusterDefaults, metadata.LevelClusterDefaults-1)
+	e.level = metadata.FloorLevel
 	r := releases{maxLevels: map[node]metadata.FeatureLevel{1: e.level, 2: e.level, last: e.level}}
 	e.observers = append(e.observers, r)
 	e.config.MinISR = 0 // so that the default rises with the level
@@ -39,10 +39,6 @@ func upgradeWithoutOperator(e *env) {
 	deploy(2, metadata.NewestLevel)
 	e.never(upgradeDelay*3/2, "the level rises beside an old release", hasRisen)
 	deploy(last, metadata.NewestLevel)
-	if e.level < metadata.LevelClusterDefaults {
-		e.never(2*upgradeDelay, "the level rises, although that may begin to delete records", hasRisen)
-		return
-	}
 	e.never(upgradeDelay/2, "the level rises early", hasRisen)
 	switch e.rng.IntN(3) {
 	case 0:

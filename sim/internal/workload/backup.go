@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/backup"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
@@ -120,9 +119,9 @@ func (w *backupWorkload) Happen(kernel.EventType, uint64) {
 }
 
 // faultsExplain reports whether a backup under load may fail with err. That is so for the errors that stop once the
-// faults have ended or the feature level has been raised. Any other would keep a real backup from being made.
+// faults have ended. Any other would keep a real backup from being made.
 func (w *backupWorkload) faultsExplain(err error) bool {
-	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, backup.ErrFeatureLevel) || errors.Is(err, kclient.ErrGaveUp) {
+	if errors.Is(err, coroutine.ErrKilled) || errors.Is(err, kclient.ErrGaveUp) {
 		return true
 	}
 	// The first write of a killed command may take effect after the next command has chosen its backup id.
@@ -216,7 +215,7 @@ func (w *backupWorkload) close() {
 // verify requires a backup of the healed cluster to succeed, and the kept ones to be intact and restorable.
 func (w *backupWorkload) verify() {
 	s := w.set
-	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
+	if s.LivenessWaived() {
 		return
 	}
 	w.setStoreFaults(0)

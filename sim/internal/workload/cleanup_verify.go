@@ -29,7 +29,7 @@ const checkCleanupEnds = "retention and compaction catch up"
 // level that enables cleanup.
 func (c *cleanupWorkload) verify() {
 	s := c.set
-	if s.LivenessWaived() || s.Config.Cleanup.CheckMillis == 0 || s.Check.Newest().FeatureLevel() < metadata.LevelCleanup {
+	if s.LivenessWaived() || s.Config.Cleanup.CheckMillis == 0 {
 		return
 	}
 	// After a clock fault a tombstone may not expire for hours, so do not wait for cleanup.

@@ -44,7 +44,7 @@ func commitMode(s *Set) hooks {
 
 // withCommitMode adds pawl.commit to the configs of a topic that exists before the load.
 func (s *Set) withCommitMode(t kafka.NewTopic) {
-	if s.Config.Commit == swarm.QuorumByTopic && s.Config.FeatureLevels() == swarm.LatestLevel && t.Configs != nil {
+	if s.Config.Commit == swarm.QuorumByTopic && t.Configs != nil {
 		t.Configs[metadata.CommitConfig] = "quorum"
 	}
 }
@@ -82,7 +82,7 @@ func pendingDeclaration(s *Set) string {
 				continue
 			}
 			want := 0
-			if image.FeatureLevel() >= metadata.LevelQuorumCommit && s.Check.Host.TopicConfig(s.Machine(p.Leader).Index, t.ID).QuorumCommit {
+			if s.Check.Host.TopicConfig(s.Machine(p.Leader).Index, t.ID).QuorumCommit {
 				want = len(p.ISR) - max(len(p.Replicas)/2+1, image.EffectiveMinISR(p))
 			}
 			if q := p.Quorum; int(q.MaxBehind) != want || want > 0 && (q.Epoch != p.LeaderEpoch || q.NextLeader != p.Leader) {

@@ -53,10 +53,10 @@ func (s *Set) groupSettings() []metadata.Config {
 }
 
 // usesGroupConfigs reports whether KIP-848 groups get their timing from group configs rather than from the
-// brokers' defaults. Only runs that start at the newest feature level use group configs.
+// brokers' defaults.
 func (s *Set) usesGroupConfigs() bool {
 	run := &s.Config
-	return run.Members > 0 && run.GroupProtocol() != swarm.ClassicProtocol && run.FeatureLevels() == swarm.LatestLevel && run.MemberSessionMillis > 1
+	return run.Members > 0 && run.GroupProtocol() != swarm.ClassicProtocol && run.MemberSessionMillis > 1
 }
 
 // setGroupConfigs sets the group configs before the members start.

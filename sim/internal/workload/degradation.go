@@ -30,11 +30,8 @@ func degradation(s *Set) hooks {
 			cluster.Setting("pawl.predict.window.ms", 100),
 			cluster.Setting("pawl.monitor.interval.ms", 100),
 		},
-		prepare: func() { s.configure(demotionSwitch.request("true")) },
+		prepare: func() { s.command(demotionSwitch.request("true")) },
 		verify: func() {
-			if s.Check.Newest().FeatureLevel() == metadata.LevelBase {
-				return
-			}
 			await(func() string { return pendingDemotion(s) })
 			s.command(demotionSwitch.request("false"))
 			await(func() string {

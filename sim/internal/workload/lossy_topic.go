@@ -221,7 +221,7 @@ func (s *Set) mustRejoinAlone(m *cluster.Machine, p *metadata.Partition) bool {
 	mayLoseCommitted := s.LossyTopics[topic.Name] || topic.Name == LossyTopic || isUnsyncedKeyed || hadOldCopy
 	usesQuorum := config.QuorumCommit && len(p.Replicas)-len(p.Adding) > max(2, image.EffectiveMinISR(p))
 	knowsHighWatermark := s.Check.KnowsHighWatermark(m.Index, storage.LogID{Topic: p.Topic, Partition: p.Index})
-	return (knowsHighWatermark || usesQuorum && image.FeatureLevel() >= metadata.LevelClusterDefaults) &&
+	return (knowsHighWatermark || usesQuorum) &&
 		!mayLoseCommitted && !m.Corrupted && !slices.Contains(p.Adding, m.NodeID())
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/principal"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // throttledClientID is the client id that has the quota of Config.Clients.
@@ -35,15 +34,15 @@ func principals(s *Set) hooks {
 func (s *Set) enablePrincipals() {
 	acls := principal.ACLs()
 	lastACL := acls[len(acls)-1]
-	s.configure(kafka.CreateACLsRequest(acls...))
+	s.command(kafka.CreateACLsRequest(acls...))
 	if rate := s.Config.Clients.QuotaBytesPerSecond; rate > 0 {
-		s.configure(quotaRequest(float64(rate)))
+		s.command(quotaRequest(float64(rate)))
 		s.throttles.kernel = s.Kernel
 		s.Taps = append(s.Taps, &s.throttles)
 	}
 	s.AwaitConvergence()
 	// Without the ACLs every request would stay a super user's, and the workload would test nothing.
-	if !s.Failed() && s.Config.FeatureLevels() == swarm.LatestLevel && !s.Check.Newest().ACLs().Contains(lastACL) {
+	if !s.Failed() && !s.Check.Newest().ACLs().Contains(lastACL) {
 		s.Check.Violate("acknowledged ACL changes are durable", "the ACLs of the principals are missing")
 	}
 	s.Identify = func(m *cluster.Machine, req *wire.Request) { s.identify(m, req, lastACL) }
@@ -59,15 +58,8 @@ func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.A
 	if isProbe || slices.Contains(s.superUsers, req.ClientID) {
 		return
 	}
-	fetch, isFetch := req.Body.(*kmsg.FetchRequest)
-	usesSession := isFetch && fetch.SessionEpoch >= 0
-	keepsAnonymous := usesSession && slices.Contains(s.anonymousFetchers, req.ClientID)
+	_, isFetch := req.Body.(*kmsg.FetchRequest)
 	if !m.Node.Image().ACLs().Contains(lastACL) {
-		// In an upgrade, fetch sessions precede the ACLs. A change of principal would end them, which clients accept
-		// only from a cluster.
-		if usesSession && !keepsAnonymous && len(s.Machines) == 1 {
-			s.anonymousFetchers = append(s.anonymousFetchers, req.ClientID)
-		}
 		return
 	}
 	// A Fetch gets its principal even if the node is not serving or data has been lost, because a fetch session can be
@@ -75,9 +67,7 @@ func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.A
 	if (!m.Serving() || s.DataLost()) && !isFetch {
 		return
 	}
-	if !keepsAnonymous {
-		principal.AssignExact(req)
-	}
+	principal.AssignExact(req)
 	// While faults are injected, all Produce and Fetch requests share the client id that has the quota.
 	if s.FaultsActive && s.Config.Clients.QuotaBytesPerSecond > 0 && (isFetch || kmsg.Key(req.Body.Key()) == kmsg.Produce) {
 		req.ClientID = throttledClientID
@@ -86,7 +76,7 @@ func (s *Set) identify(m *cluster.Machine, req *wire.Request, lastACL metadata.A
 
 // probeDenial shows a client's request to the prober, if the run has one.
 func (s *Set) probeDenial(node int, req kmsg.Request) {
-	if s.prober != nil && s.Check.Newest().FeatureLevel() > metadata.LevelBase {
+	if s.prober != nil {
 		s.prober.Observe(node, req)
 	}
 }

@@ -156,10 +156,6 @@ func (r *rebalancer) resetRequest() kmsg.Request {
 // most one.
 func (r *rebalancer) verify() {
 	s := r.set
-	// Below this feature level the controller cannot plan moves.
-	if s.Check.Newest().FeatureLevel() < metadata.LevelAvailability {
-		return
-	}
 	if !s.command(r.resetRequest()) {
 		return
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -102,7 +101,7 @@ func (r *reconfigurer) restore() {
 func (r *reconfigurer) differingRetention() string {
 	image := r.set.Check.Newest()
 	t, ok := image.Topic(cluster.MainTopic)
-	if !ok || image.FeatureLevel() < metadata.LevelClusterDefaults {
+	if !ok {
 		return ""
 	}
 	var limits [][7]int64

@@ -12,7 +12,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const (
@@ -47,21 +46,18 @@ func schemaRegistry(s *Set) hooks {
 	}
 	w := &schemaWorkload{set: s}
 	w.load = schemaclient.Workload{
-		WallClock:    s.Clocks.Now,
-		History:      schemas.History{Violate: w.violate},
-		Observe:      w.checkBeforeDataLoss,
-		MayLackLevel: s.Config.FeatureLevels() != swarm.LatestLevel,
-		Count:        func(event string) { s.Count("schemas: " + event) },
+		WallClock: s.Clocks.Now,
+		History:   schemas.History{Violate: w.violate},
+		Observe:   w.checkBeforeDataLoss,
+		Count:     func(event string) { s.Count("schemas: " + event) },
 	}
 	h := hooks{start: w.start, verify: w.verify, verifyRestarted: w.audit}
 	// The registry's topic, __pawl_schemas, shares this setting with the transaction log.
 	if s.Config.Transactions.Writers == 0 { // otherwise the transactions workload sets it
 		h.settings = []metadata.Config{cluster.Setting("transaction.state.log.min.isr", s.Config.MinISR)}
 	}
-	if w.validates() {
-		h.topics = []kafka.NewTopic{s.NewTopic(schemaclient.Validated.Name, 1)}
-		h.prepare = w.enableValidation
-	}
+	h.topics = []kafka.NewTopic{s.NewTopic(schemaclient.Validated.Name, 1)}
+	h.prepare = w.enableValidation
 	return h
 }
 
@@ -74,13 +70,11 @@ func (w *schemaWorkload) start() {
 			client.Act(op)
 		})
 	}
-	if w.validates() {
-		producer := w.newProducer(w.newClient("schema-producer"))
-		w.startActor(producer.Client, func(describe func(string)) {
-			describe("produce to " + schemaclient.Validated.Name)
-			producer.Act()
-		})
-	}
+	producer := w.newProducer(w.newClient("schema-producer"))
+	w.startActor(producer.Client, func(describe func(string)) {
+		describe("produce to " + schemaclient.Validated.Name)
+		producer.Act()
+	})
 	w.set.background = append(w.set.background, w.clients...)
 }
 
@@ -142,7 +136,7 @@ func (w *schemaWorkload) checkHistory() {
 // check the history.
 func (w *schemaWorkload) mustServe() bool {
 	w.checkBeforeDataLoss()
-	return !w.waived && !w.set.LivenessWaived() && w.set.Check.Newest().FeatureLevel() >= metadata.LevelSchemas
+	return !w.waived && !w.set.LivenessWaived()
 }
 
 // verify runs after the faults have ended. Before the audit it gives the clients a few more turns, because in many runs
@@ -157,9 +151,7 @@ func (w *schemaWorkload) verify() {
 		s.RunUntil(cluster.HealLimit, w.idle)
 	}
 	w.audit()
-	if w.validates() {
-		w.scanValidated()
-	}
+	w.scanValidated()
 }
 
 // audit reads the whole registry and checks the history. After the nodes have restarted, the reads show what the

@@ -10,14 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/schemaclient"
-	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )
-
-// validates reports whether the run has the validated topic. One that starts at the base feature level does not,
-// since that level lacks the topic's settings.
-func (w *schemaWorkload) validates() bool { return w.set.Config.FeatureLevels() == swarm.LatestLevel }
 
 const topicNameStrategy = "io.confluent.kafka.serializers.subject.TopicNameStrategy"
 

@@ -18,7 +18,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
-	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 const deadLetterTopic = "dlq.share"
@@ -34,9 +33,6 @@ const shareSessionMillis = 1500
 
 // shareWorkload runs share groups. They consume a topic that keeps its records, one that expires or is compacted, one
 // that is deleted and created again, and the input topic of the transactions if the run has those.
-//
-// A run with an upgrade (Config.Cleanup.Upgrade) starts at the base feature level, which lacks share groups and their
-// settings. They become available at metadata.LevelQueues.
 type shareWorkload struct {
 	set         *Set
 	load        sharegroup.Workload
@@ -104,10 +100,7 @@ func (w *shareWorkload) drawTopics() []kafka.NewTopic {
 	if s.Config.Share.DeadLetters != noDeadLetters {
 		load.DeadLetterTopic.Configs["max.message.bytes"] = fmt.Sprint(share.MaxLetterBytes)
 		load.DeadLetterTopic.Configs["compression.type"] = "producer"
-		// The base feature level lacks the setting. The operator or the final check then adds it.
-		if s.Config.FeatureLevels() == swarm.LatestLevel {
-			load.DeadLetterTopic.Configs[sharegroup.DeadLetterEnable] = "true"
-		}
+		load.DeadLetterTopic.Configs[sharegroup.DeadLetterEnable] = "true"
 		topics = append(topics, load.DeadLetterTopic)
 	}
 	return topics
@@ -128,7 +121,7 @@ func (w *shareWorkload) drawGroups() {
 			configs["errors.deadletterqueue.topic.name"] = w.load.DeadLetterTopic.Name
 			configs["errors.deadletterqueue.copy.record.enable"] = fmt.Sprint(rng.IntN(4) > 0)
 		}
-		if s.Config.FeatureLevels() == swarm.LatestLevel && rng.IntN(2) == 0 {
+		if rng.IntN(2) == 0 {
 			configs["share.release.backoff.mode"] = []string{"fixed", "exponential"}[rng.IntN(2)]
 			configs["share.release.backoff.ms"] = []string{"30", "150"}[rng.IntN(2)]
 			configs["share.release.backoff.max.ms"] = "300"
@@ -182,13 +175,9 @@ func (w *shareWorkload) connect() *kafka.Cluster {
 	return s.connect(w.connections%len(s.Shared), shareConnections+w.connections, 2*w.load.Timeout)
 }
 
-// prepare gives the groups their settings. In a run with an upgrade that is not possible yet, and the consumers do it
-// later.
+// prepare gives the groups their settings.
 func (w *shareWorkload) prepare() {
 	s := w.set
-	if s.Config.FeatureLevels() != swarm.LatestLevel {
-		return
-	}
 	for _, g := range w.load.Groups {
 		s.command(g.ConfigureRequest())
 	}
@@ -225,7 +214,7 @@ func (w *shareWorkload) startClients() (clients []backgroundClient) {
 func (w *shareWorkload) verify() {
 	s := w.set
 	defer w.observer.Stop() // later scenarios destroy data
-	if s.LivenessWaived() || !w.observer.Applies() || s.Check.Newest().FeatureLevel() < metadata.LevelQueues {
+	if s.LivenessWaived() || !w.observer.Applies() {
 		return
 	}
 	w.load.Timeout = liveness.ClientTimeout / 2

@@ -72,10 +72,7 @@ func (w *streamsWorkload) start() {
 
 // verify requires the group to stabilize, and once its members are gone, to release its offsets and be deleted.
 func (w *streamsWorkload) verify() {
-	// Below this feature level the cluster does not support streams groups.
-	if w.set.Check.Newest().FeatureLevel() >= metadata.LevelQueues {
-		w.awaitStable()
-	}
+	w.awaitStable()
 	for _, m := range w.app.Members {
 		m.Stop()
 	}

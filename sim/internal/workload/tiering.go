@@ -57,7 +57,7 @@ func (w *tieringWorkload) addOwnTopic() kafka.NewTopic {
 	rng := s.Kernel.Stream(t.Name)
 	// Sometimes the topic starts out compacted. It can then be tiered only after its policy has changed, so the
 	// uploaded log has the gaps that compaction has left.
-	if rng.IntN(5) == 0 && s.Config.FeatureLevels() == swarm.LatestLevel {
+	if rng.IntN(5) == 0 {
 		t.Policy = "compact"
 	}
 	topic := s.addKeyedTopic(&w.own.load, t, topicNeeds{policy: true, durable: true}, rng)
@@ -95,9 +95,9 @@ func (s *Set) mayTier(name string) bool {
 }
 
 // withTiering adds the settings of tiering to a topic's Configs if it is to be tiered from its creation, and returns
-// the topic. That needs a cluster that starts at the newest feature level.
+// the topic.
 func (s *Set) withTiering(t kafka.NewTopic) kafka.NewTopic {
-	if s.mayTier(t.Name) && s.Config.FeatureLevels() == swarm.LatestLevel && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
+	if s.mayTier(t.Name) && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
 		maps.Copy(t.Configs, keyed.DrawTieringConfigs(s.Kernel.Stream("tiering of "+t.Name), t.Configs))
 	}
 	return t
@@ -128,9 +128,6 @@ func (w *tieringWorkload) start() {
 	}
 	s.background = append(s.background, load.StartTierLister(connect(), s.schedule.ForClient("tier-lister"), 4*pause, topics, s.Check))
 	maxPause := cluster.Millis(s.Config.Tiering.OperateMillis)
-	if maxPause == 0 && s.Config.FeatureLevels() != swarm.LatestLevel {
-		maxPause = 300 * time.Millisecond // no topic is tiered without the admin
-	}
 	if maxPause > 0 {
 		admin := load.StartTieringAdmin(connect(), s.schedule.ForClient("tiering-admin"), maxPause, topics, w.changingBrokerSetting)
 		s.background = append(s.background, admin)

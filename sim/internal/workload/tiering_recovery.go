@@ -8,7 +8,6 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 )
@@ -17,7 +16,7 @@ var recoveryTopic = keyed.Topic{Name: "tiered-recovered"}
 
 // CreateRecoveryTopic creates a tiered topic that keeps its records on disk, if the run can have one.
 func (s *Set) CreateRecoveryTopic() {
-	if s.Config.Tiering.Percent == 0 || s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
+	if s.Config.Tiering.Percent == 0 || s.LivenessWaived() {
 		return
 	}
 	configs := maps.Clone(uploadEverything)

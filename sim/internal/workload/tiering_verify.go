@@ -28,7 +28,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
-	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
@@ -47,7 +46,7 @@ const (
 // end the store must have no unused objects.
 func (w *tieringWorkload) verify() {
 	s := w.set
-	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelObjectStorage {
+	if s.LivenessWaived() {
 		return
 	}
 	w.awaitSettled()
@@ -124,10 +123,8 @@ func (w *tieringWorkload) maxManifestObjects() int {
 	run := &w.set.Config
 	// This is the initial value. A run's 0 leaves the default, and the brokers accept nothing below the minimum.
 	objects := int(max(cmp.Or(run.Tiering.ManifestObjects, brokerDefault), minimum))
-	// The tiering admin client may set other values. A run with an upgrade always has that client, because nothing else
-	// would enable tiering there.
-	hasAdmin := run.Tiering.OperateMillis > 0 || run.FeatureLevels() != swarm.LatestLevel
-	if hasAdmin {
+	// The tiering admin client may set other values.
+	if run.Tiering.OperateMillis > 0 {
 		return max(objects, keyed.MaxManifestObjects)
 	}
 	return objects

@@ -146,7 +146,7 @@ func (s *Set) hasLeader(p history.Partition) bool {
 // long before a transaction has its coordinator and all its partitions again.
 func (s *Set) Commits() (n int64, awaited bool) {
 	awaited = s.Config.Transactions.Writers > 0 && s.Config.Clients.EagerTransactions == 1
-	return s.commits, awaited && s.Check.Newest().FeatureLevel() >= metadata.LevelTransactions
+	return s.commits, awaited
 }
 
 func (w *txnWorkload) countEvent(event string) {
@@ -188,7 +188,7 @@ func (w *txnWorkload) producerConfig(name, id string, i int) txn.ProducerConfig 
 // Under faults their creation can take most of the load phase.
 func (w *txnWorkload) prepare() {
 	s := w.set
-	if s.Config.FeatureLevels() != swarm.LatestLevel || s.Kernel.Stream("coordinator topics").IntN(5) == 0 {
+	if s.Kernel.Stream("coordinator topics").IntN(5) == 0 {
 		return
 	}
 	for _, keyType := range []int8{0, kafka.TransactionCoordinator} { // 0 is the group coordinator

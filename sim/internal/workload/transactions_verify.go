@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/liveness"
 	"github.com/pawlbroker/pawl/sim/internal/checker/transactions"
@@ -21,7 +20,7 @@ func (w *txnWorkload) verify() {
 	s := w.set
 	cfg := s.Config.Transactions
 	w.load.Recorded = nil // the final logs have been read
-	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelTransactions {
+	if s.LivenessWaived() {
 		return
 	}
 	// The clients below get new connections, which give up on a response after liveness.ClientTimeout. The timeout

@@ -75,9 +75,6 @@ func (w *trashWorkload) Idle() bool { return w.client.Idle() }
 // round deletes a topic, sometimes reuses its name, and undeletes it. It gives up if faults keep a step from succeeding.
 func (w *trashWorkload) round() {
 	s, rng := w.set, w.client.Rand
-	if s.Check.Newest().FeatureLevel() < metadata.LevelSafeguards {
-		return
-	}
 	w.rounds++
 	w.ambiguous = false
 	name := fmt.Sprint("undone-", w.rounds)
@@ -238,7 +235,7 @@ func (w *trashWorkload) retry(attempt func() bool) (ok bool) {
 // of the other workloads expect deletions to free their space.
 func (w *trashWorkload) verify() {
 	s := w.set
-	if s.LivenessWaived() || s.Check.Newest().FeatureLevel() < metadata.LevelSafeguards {
+	if s.LivenessWaived() {
 		return
 	}
 	w.retired = false

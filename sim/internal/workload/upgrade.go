@@ -21,16 +21,16 @@ const (
 	checkLevelMonotonic = "the feature level only rises, and only on request"
 )
 
-// upgrader is an operator who takes a cluster from the base feature level to the newest
+// upgrader is an operator who takes a cluster from the floor, the highest feature level of the previous release, to the newest
 // while faults go on, and the checker of that level. An old release is simulated by a
-// node that supports only the base level.
+// node that supports only the floor.
 type upgrader struct {
 	cluster.NopObserver
 	set   *Set
 	turns *schedule.Turns
 
 	oldEpochs []metadata.BrokerEpoch // the broker epochs of processes of the old release
-	raisedAt  metadata.Offset        // the offset of the first image seen above the base level, or 0
+	raisedAt  metadata.Offset        // the offset of the first image seen above the floor, or 0
 	rolling   bool                   // the operator has begun to deploy the new release
 	requested bool                   // UpdateFeatures has been sent
 
@@ -53,7 +53,7 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 	if s.Config.FeatureLevels() == swarm.LatestLevel {
 		return
 	}
-	c.BootstrapLevel = metadata.LevelBase
+	c.BootstrapLevel = metadata.FloorLevel
 	// oldPercent is the probability that this process runs the old release.
 	oldPercent := 70
 	switch {
@@ -64,7 +64,7 @@ func (u *upgrader) Starting(m *cluster.Machine, c *broker.Config) {
 	}
 	if kernel.Percent(s.Kernel.Stream("release", uint64(m.Index), m.Generation), oldPercent) {
 		m.OldRelease = true
-		c.MaxLevel = metadata.LevelBase
+		c.MaxLevel = metadata.FloorLevel
 		s.Count("upgrade: old release started")
 	}
 }
@@ -144,7 +144,7 @@ func (u *upgrader) ImageChanged(m *cluster.Machine) {
 	if b, ok := image.Broker(m.NodeID()); ok && m.OldRelease && m.Serving() && !slices.Contains(u.oldEpochs, b.Epoch) {
 		u.oldEpochs = append(u.oldEpochs, b.Epoch)
 	}
-	if image.FeatureLevel() == metadata.LevelBase {
+	if image.FeatureLevel() == metadata.FloorLevel {
 		if u.raisedAt > 0 && image.Offset() >= u.raisedAt {
 			s.Check.Violate(checkLevelMonotonic, "the level went back: %s at metadata offset %d", m.Name, image.Offset())
 		}
@@ -184,20 +184,10 @@ func (u *upgrader) verify() {
 	if !s.command(u.updateFeaturesRequest(metadata.NewestLevel)) {
 		return
 	}
-	if _, err := s.send(driver.AnyNode, u.updateFeaturesRequest(metadata.LevelBase)); err == nil {
+	if _, err := s.send(driver.AnyNode, u.updateFeaturesRequest(metadata.FloorLevel)); err == nil {
 		s.Check.Violate(checkLevelMonotonic, "a downgrade was accepted")
 	}
 	s.AwaitConvergence()
-}
-
-// configure sends a request that needs the newest feature level. It blocks, except in a run with an upgrade, where the
-// request is sent under load once the level is raised, if that happens in time.
-func (s *Set) configure(req kmsg.Request) {
-	if s.Config.FeatureLevels() == swarm.LatestLevel {
-		s.command(req)
-		return
-	}
-	s.sendOnceUpgraded(req)
 }
 
 // sendOnceUpgraded waits for the feature level to rise, and repeats a request until it succeeds or the faults end.
@@ -205,7 +195,7 @@ func (s *Set) sendOnceUpgraded(req kmsg.Request) {
 	schedule.After(s.Kernel, 50*time.Millisecond, func() {
 		switch {
 		case s.FaultsEnded:
-		case s.Check.Newest().FeatureLevel() == metadata.LevelBase:
+		case s.Check.Newest().FeatureLevel() == metadata.FloorLevel:
 			s.sendOnceUpgraded(req)
 		default:
 			s.Probe.Send(req, func(resp kmsg.Response, err error) {

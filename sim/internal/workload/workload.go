@@ -21,8 +21,7 @@
 //   - Set.boundary replaces some ordinary values, such as names and timestamps, with extreme ones.
 //   - The main topic (cluster.MainTopic) exists in every run. Scenarios (package scenario) are scripted checks,
 //     which may direct the clients.
-//   - The feature level is like Kafka's metadata.version. The base level is the first, and has no retention,
-//     compaction or transactions.
+//   - The feature level is like Kafka's metadata.version. The floor is the highest level of the previous release.
 package workload
 
 import (
@@ -141,8 +140,6 @@ type Set struct {
 	actors       []*actor.Actor       // the clients of the recorded workloads
 	background   []backgroundClient   // the clients outside the history, which Drain also stops
 	external     externals            // the workloads and checkers of other modules
-
-	anonymousFetchers []string // the ids of the clients whose fetch sessions get no principal
 
 	// AttachCheckers adds the checkers to a further cluster, and returns its final checks. A run with a cluster link must set it.
 	AttachCheckers func(*cluster.Cluster) (finish func())

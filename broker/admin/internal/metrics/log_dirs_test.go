@@ -44,7 +44,6 @@ func TestLogDirs(t *testing.T) {
 func TestOfflineReplicasIncludeThoseOfFailedDirs(t *testing.T) {
 	topic, failed, self := metadata.TopicID{15: 9}, metadata.DirID{15: 2}, []metadata.NodeID{1}
 	image, _, err := metadata.Apply(metadata.Image{}, metadata.Image{}.Offset()+1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs},
 		&metadata.RegisterBroker{Node: 1, Epoch: 1, Host: "h", Port: 1},
 		&metadata.AddTopic{ID: topic, Name: "t"},
 		&metadata.Partition{Topic: topic, Replicas: self, ISR: self, Leader: 1},

@@ -59,6 +59,9 @@ func (o *Out) AfterCommit(op Operation) { o.onCommit = append(o.onCommit, op) }
 // FollowUp runs op as a separate operation, once the records before it have been replayed.
 func (o *Out) FollowUp(op Operation) { o.followUps = append(o.followUps, op) }
 
+// FollowUps returns the operations that are to run once the records in o have been replayed.
+func (o *Out) FollowUps() []Operation { return o.followUps }
+
 // Call sends a request to a broker.
 func (o *Out) Call(to metadata.NodeID, request kmsg.Request, done func(kmsg.Response, error, Moment, *Out)) {
 	o.calls = append(o.calls, Call{to, request, done})

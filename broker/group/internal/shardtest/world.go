@@ -89,6 +89,11 @@ func (w *World) Settle(out *shard.Out) {
 	if w.Check != nil {
 		w.Check()
 	}
+	for _, op := range out.FollowUps() {
+		var next shard.Out
+		op(w.At(), &next)
+		w.Settle(&next)
+	}
 }
 
 func (w *World) Ask(req kmsg.Request, out *shard.Out) kmsg.Response {

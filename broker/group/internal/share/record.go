@@ -9,7 +9,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// tagLinked is an empty tagged field that stands for epochValue.linked. It needs metadata.LevelLinks.
+// tagLinked is an empty tagged field that stands for epochValue.linked.
 const tagLinked = wire.FirstTag
 
 func (e *epochValue) encode() []byte {

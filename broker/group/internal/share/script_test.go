@@ -37,7 +37,6 @@ func newShareFixture() *shareFixture {
 		states: coordinationtest.New(sharestate.Definition(sharestate.Config{Linger: -1})),
 	}
 	f.Hosts = []*coordinationtest.Host{f.groups, f.states}
-	f.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelQueues})
 	f.Grow(metadata.ConsumerOffsets, 1)
 	return f
 }
@@ -162,9 +161,6 @@ func (s *shareScript) run(line string) {
 	case "delete-topic":
 		s.Apply(&metadata.RemoveTopic{ID: s.TopicID(topic)})
 	case "trash":
-		if s.Image.FeatureLevel() < metadata.LevelSafeguards {
-			s.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
-		}
 		s.Apply(&metadata.SetTrash{Topic: s.TopicID(topic), Name: topic, Trash: metadata.Trash{Deletion: 1}})
 	case "undelete":
 		for t := range s.Image.TrashedAs(topic) {

@@ -18,9 +18,6 @@ var (
 )
 
 func withQuota(t *testing.T, m metadata.Image, user, id metadata.QuotaName, rate float64) metadata.Image {
-	if m.FeatureLevel() < metadata.LevelOperations {
-		m, _, _ = metadata.Apply(m, 1, []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelOperations}})
-	}
 	q := &metadata.ClientQuota{Entity: metadata.QuotaEntity{User: user, ClientID: id}, Key: Produce.String(), ValueBits: math.Float64bits(rate)}
 	m, _, err := metadata.Apply(m, 1, []metadata.Record{q})
 	if err != nil {

@@ -12,7 +12,7 @@ func TestALogThatSkippedUploadedRecordsLosesATie(t *testing.T) {
 	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2, 3}, ELR: []metadata.NodeID{1, 2, 3}, Leader: metadata.NoNode}
 	p.Quorum = metadata.QuorumCommit{MaxBehind: 1, Leader: 3, NextLeader: 3}
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+		&metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
 		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2}, &metadata.RemoteLog{Topic: p.Topic, Version: 1},
 	})
 	if err != nil {

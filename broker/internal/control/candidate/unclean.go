@@ -11,8 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// UncleanWait is how long an unclean election waits for reports. A corrupt log is never reported, and nodes of release
-// 0.5.0 and earlier report only the logs that a clean election compares.
+// UncleanWait is how long an unclean election waits for reports. A corrupt log is never reported.
 const UncleanWait = 3 * time.Second
 
 // returnWait is how long it waits for replicas that are down. It is short, since the topic prefers availability.

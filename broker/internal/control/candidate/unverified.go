@@ -16,8 +16,7 @@ const startWait = 12 * time.Second
 // ineligible replicas are compared too, and a more advanced one wins if it provably has the best candidate's committed
 // records. Without that proof the candidate wins, and the other replica keeps what it knows to be committed.
 func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partition, candidates []Candidate, wait time.Duration, quorum Quorum) (Election, bool) {
-	savesWatermarks := image.FeatureLevel() >= metadata.LevelWatermark
-	unsynced := savesWatermarks && awaitsAbsentELR(image, p) && rs.couldCommit(image, p)
+	unsynced := awaitsAbsentELR(image, p) && rs.couldCommit(image, p)
 	if unsynced {
 		candidates = rs.formerMembers(image, p)
 	}
@@ -42,7 +41,7 @@ func (rs *Reports) unverifiedElection(image metadata.Image, p *metadata.Partitio
 	}
 	winner := firstBest(p, ahead)
 	if !rs.extends(winner, best.Log) {
-		return e, savesWatermarks // otherwise that replica may not know what it has committed, so the wait goes on
+		return e, true
 	}
 	e.Best, e.Behind = []Candidate{winner}, append(e.Behind, e.Best...)
 	return e, true

@@ -34,8 +34,7 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 		Leader: metadata.NoNode, LeaderEpoch: 100,
 	}
 	statetest.Check(t, 200, func(c *statetest.Case) {
-		level := metadata.LevelWatermark - metadata.FeatureLevel(c.IntN(2))
-		image := imageWithTwoBrokers(t, level, p)
+		image := imageWithTwoBrokers(t, p)
 		// The two tails have different epochs, since one leader writes each.
 		extend := func(log []record.LeaderEpoch, epoch record.LeaderEpoch) []record.LeaderEpoch {
 			for range c.IntN(3) {
@@ -74,9 +73,6 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 			return // node 1's tail was never committed, so either choice is safe
 		case slices.Max(other) > slices.Max(eligible):
 			c.Reached("later fork", true)
-			if level < metadata.LevelWatermark {
-				want = metadata.NoNode
-			}
 		}
 		for _, e := range reports.ReadyElections(image, 2, wait) {
 			got = e.Best[0].Node
@@ -85,9 +81,9 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 	}, "extension", "later fork", "committed fork", "deleted records that the other log has")
 }
 
-func imageWithTwoBrokers(t *testing.T, level metadata.FeatureLevel, p *metadata.Partition) metadata.Image {
+func imageWithTwoBrokers(t *testing.T, p *metadata.Partition) metadata.Image {
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: level}, &metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
+		&metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
 		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2},
 	})
 	if err != nil {
@@ -102,17 +98,15 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 	const wait = time.Minute
 	type nodes = []metadata.NodeID
 	for name, tc := range map[string]struct {
-		level          metadata.FeatureLevel
 		elr, lastKnown nodes
 		waited         time.Duration
 		want           metadata.NodeID
 	}{
-		"the best former member":         {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait, 2},
-		"a replica that continues it":    {metadata.LevelWatermark, nodes{3}, nodes{3, 1}, wait, 2},
-		"the last leader has died again": {metadata.LevelWatermark, nil, nodes{3, 1, 2}, wait, 2},
-		"before the end of the wait":     {metadata.LevelWatermark, nodes{3}, nodes{3, 1, 2}, wait - 1, metadata.NoNode},
-		"replicas that were out of sync": {metadata.LevelWatermark, nodes{3}, nodes{3}, wait, metadata.NoNode},
-		"an earlier feature level":       {metadata.LevelWatermark - 1, nodes{3}, nodes{1}, wait, metadata.NoNode},
+		"the best former member":         {nodes{3}, nodes{3, 1, 2}, wait, 2},
+		"a replica that continues it":    {nodes{3}, nodes{3, 1}, wait, 2},
+		"the last leader has died again": {nil, nodes{3, 1, 2}, wait, 2},
+		"before the end of the wait":     {nodes{3}, nodes{3, 1, 2}, wait - 1, metadata.NoNode},
+		"replicas that were out of sync": {nodes{3}, nodes{3}, wait, metadata.NoNode},
 	} {
 		p := &metadata.Partition{
 			Topic: metadata.TopicID{1}, Replicas: nodes{1, 2, 3}, ELR: tc.elr, LastKnownELR: tc.lastKnown, Leader: metadata.NoNode, LeaderEpoch: 1,
@@ -121,7 +115,7 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, tc.waited+returnWait))
 		reports.Put(2, 2, describe(p, make([]record.LeaderEpoch, 2), 0, tc.waited+returnWait))
 		got := metadata.NoNode
-		for _, e := range reports.ReadyElections(imageWithTwoBrokers(t, tc.level, p), 2, wait) {
+		for _, e := range reports.ReadyElections(imageWithTwoBrokers(t, p), 2, wait) {
 			if got = e.Best[0].Node; !e.Doubtful {
 				t.Errorf("%s: the absent replica would not keep its records", name)
 			}
@@ -142,7 +136,7 @@ func TestSurvivorOfAQuorumIsNoFormerMember(t *testing.T) {
 		}
 		var reports Reports
 		reports.Put(1, 1, []Log{{ID: storage.LogID{Topic: p.Topic}, LeaderEpoch: p.LeaderEpoch, LastEpoch: lastEpoch, LeaderlessFor: 2 * wait}})
-		elections := reports.ReadyElections(imageWithTwoBrokers(t, metadata.LevelWatermark, p), 1, wait)
+		elections := reports.ReadyElections(imageWithTwoBrokers(t, p), 1, wait)
 		if elected := len(elections) > 0; elected != wantElection {
 			t.Errorf("last epoch %d: elected %t, want %t", lastEpoch, elected, wantElection)
 		}
@@ -157,7 +151,7 @@ func TestFormerMemberDoesNotOutrunTheLastLeader(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Minute} {
 		var reports Reports
 		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, wait/2))
-		if elections := ReadyElections(&reports, imageWithTwoBrokers(t, metadata.LevelWatermark, p), 1, wait, allInContact{}); len(elections) > 0 {
+		if elections := ReadyElections(&reports, imageWithTwoBrokers(t, p), 1, wait, allInContact{}); len(elections) > 0 {
 			t.Errorf("with a wait of %v, node %d is elected", wait, elections[0].Best[0].Node)
 		}
 	}

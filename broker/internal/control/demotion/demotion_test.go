@@ -22,10 +22,9 @@ func apply(t *testing.T, m metadata.Image, records ...metadata.Record) metadata.
 }
 
 // newImage has four brokers, and a partition for each ISR, which its first member leads.
-func newImage(t *testing.T, level metadata.FeatureLevel, isrs ...nodes) metadata.Image {
+func newImage(t *testing.T, isrs ...nodes) metadata.Image {
 	all := nodes{1, 2, 3, 4}
-	m := apply(t, metadata.Image{}, &metadata.SetFeatureLevel{Level: level},
-		&metadata.AddTopic{ID: topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "3"}}})
+	m := apply(t, metadata.Image{}, &metadata.AddTopic{ID: topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "3"}}})
 	for _, n := range all {
 		m = apply(t, m, &metadata.RegisterBroker{Node: n, Epoch: metadata.BrokerEpoch(n)})
 	}
@@ -44,7 +43,7 @@ func leaders(m metadata.Image) (ids nodes) {
 
 func TestChoice(t *testing.T) {
 	const none = metadata.NoNode
-	healthy := newImage(t, metadata.LevelOperations)
+	healthy := newImage(t)
 	demoted := apply(t, healthy, metadata.DemotionRecord(2))
 	down := apply(t, demoted, &metadata.BrokerChange{Node: 2, Epoch: 2, Fenced: true})
 	for name, c := range map[string]struct {
@@ -53,7 +52,6 @@ func TestChoice(t *testing.T) {
 		want    metadata.NodeID
 	}{
 		"degraded":            {healthy, Reports{2: true}, 2},
-		"before the upgrade":  {newImage(t, metadata.LevelAvailability), Reports{2: true}, none},
 		"majority degraded":   {healthy, Reports{1: true, 2: true, 3: true}, none},
 		"one at a time":       {demoted, Reports{1: true, 2: true}, 2},
 		"controller failover": {demoted, nil, 2},
@@ -73,7 +71,7 @@ func TestChoice(t *testing.T) {
 
 func TestMovesAreLimitedAndSpread(t *testing.T) {
 	full := nodes{1, 2, 3, 4}
-	m := newImage(t, metadata.LevelOperations, nodes{1, 3}, full, full, full)
+	m := newImage(t, nodes{1, 3}, full, full, full)
 	for round, want := range []nodes{{1, 1, 1, 1}, {1, 3, 4, 1}, {1, 3, 4, 3}, {1, 3, 4, 3}} {
 		if m = apply(t, m, Round(m, Reports{1: true, 2: true}, true, 2)...); !slices.Equal(leaders(m), want) {
 			t.Fatalf("round %d: leaders %v, want %v", round, leaders(m), want)
@@ -83,7 +81,7 @@ func TestMovesAreLimitedAndSpread(t *testing.T) {
 
 func TestElectionsAvoidTheDemotedBroker(t *testing.T) {
 	c := controller.New(controller.DefaultConfig())
-	m := apply(t, newImage(t, metadata.LevelOperations, nodes{2, 1, 3}, nodes{2, 1}), metadata.DemotionRecord(1))
+	m := apply(t, newImage(t, nodes{2, 1, 3}, nodes{2, 1}), metadata.DemotionRecord(1))
 	if res, _ := c.ElectPreferredLeaders(m); len(res.Records) > 0 {
 		t.Errorf("rebalancing returns leadership: %v", res.Records)
 	}

@@ -23,7 +23,7 @@ func idOf(i int) metadata.TopicID { return metadata.TopicID{1, byte(i >> 8), byt
 
 // imageWith has a topic for each entry. Only the last may be outside the trash.
 func imageWith(t *testing.T, entries ...metadata.Trash) metadata.Image {
-	records := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards}}
+	var records []metadata.Record
 	for i, trash := range entries {
 		records = append(records, &metadata.AddTopic{ID: idOf(i), Name: "t"}, &metadata.SetTrash{Topic: idOf(i), Name: "t", Trash: trash})
 	}

@@ -29,7 +29,6 @@ type fixture struct {
 func newFixture(linger time.Duration) *fixture {
 	f := &fixture{Host: coordinationtest.New(Definition(Config{Linger: linger}))}
 	f.Hosts = []*coordinationtest.Host{f.Host}
-	f.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelQueues})
 	f.Grow(Topic, 1)
 	f.Grow("t", 3)
 	f.topic = f.TopicID("t")

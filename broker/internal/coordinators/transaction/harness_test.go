@@ -57,8 +57,7 @@ func newHarness(t interface{ Fatalf(string, ...any) }) *harness {
 	}
 	h.rt = coordination.New(h.coordinator.Definition(), coordination.Config{Timeout: 5 * time.Second, RetryDelay: time.Second}, 1)
 	h.rt.SetLeaseEnd(clock.Never, h.at, &h.out)
-	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelTransactions},
-		&metadata.AddTopic{ID: stateTopic, Name: metadata.TransactionState}, h.leader(stateTopic, 0, 1),
+	h.apply(&metadata.AddTopic{ID: stateTopic, Name: metadata.TransactionState}, h.leader(stateTopic, 0, 1),
 		&metadata.AddTopic{ID: offsetsTopic, Name: metadata.ConsumerOffsets}, h.leader(offsetsTopic, 0, 2),
 		&metadata.AddTopic{ID: dataTopic, Name: "t"}, h.leader(dataTopic, 0, 2), h.leader(dataTopic, 1, 2), h.leader(dataTopic, 2, 3))
 	return h

@@ -88,7 +88,6 @@ func (s *script) run(line string) {
 		s.records = s.committed
 		s.failOver(0)
 	case "unclean-election":
-		s.apply(&metadata.SetFeatureLevel{Level: metadata.LevelRecovery})
 		s.unclean = s.epoch
 		s.failOver(0)
 	case "recover-quorum":

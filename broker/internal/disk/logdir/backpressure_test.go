@@ -6,7 +6,6 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -14,7 +13,7 @@ import (
 
 // newLateDir returns a directory whose running checkpoint is late, and the jobs that it submits from then on.
 func newLateDir(t *testing.T, write storage.Write) (*Dir, *[]job.Job) {
-	d, _ := newCheckpointingDir(metadata.LevelFileReuse)
+	d, _ := newCheckpointingDir()
 	var submitted []job.Job
 	d.env.Submit = func(j job.Job) { submitted = append(submitted, j) }
 	d.set = &Set{}

@@ -297,9 +297,6 @@ func (d *Dir) StalledFor() time.Duration {
 	return d.env.Now().Sub(d.watchdog.lastActivity)
 }
 
-// ObserveLevel takes the cluster's feature level.
-func (d *Dir) ObserveLevel(level metadata.FeatureLevel) { d.checkpoints.observeLevel(level) }
-
 // RequestCheckpoint makes a checkpoint due, and returns the number that it will have. Once
 // LastDurableCheckpoint reaches that number, the results of all jobs so far are in a durable checkpoint.
 func (d *Dir) RequestCheckpoint() int64 {
@@ -314,8 +311,8 @@ func (d *Dir) LastDurableCheckpoint() int64 { return d.checkpoints.lastDurable }
 func (d *Dir) CheckpointDue() bool { return d.Online() && d.checkpoints.isDue() }
 
 // BeginCheckpoint begins a checkpoint.
-func (d *Dir) BeginCheckpoint(level metadata.FeatureLevel, at component.Moment) {
-	d.checkpoints.begin(level, at)
+func (d *Dir) BeginCheckpoint(at component.Moment) {
+	d.checkpoints.begin(at)
 }
 
 // Checkpointing reports whether a checkpoint is running.
@@ -323,8 +320,8 @@ func (d *Dir) Checkpointing() bool { return d.checkpoints.running }
 
 // Close submits the pending deletions, and then the job that writes the last checkpoint and the
 // clean-shutdown marker.
-func (d *Dir) Close(level metadata.FeatureLevel, at component.Moment) {
+func (d *Dir) Close(at component.Moment) {
 	d.deletes.retry(at.Now)
-	snapshots := d.checkpoints.collectSnapshots(level, at)
+	snapshots := d.checkpoints.collectSnapshots(at)
 	d.Submit(job.Close{Snapshots: snapshots})
 }

@@ -3,13 +3,12 @@ package logdir
 import (
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
 // A follower's last appends complete while the store closes, and let it raise its log start offset.
 func TestNoJobFollowsTheCloseOfTheStore(t *testing.T) {
-	d, _ := newCheckpointingDir(metadata.LevelFileReuse)
+	d, _ := newCheckpointingDir()
 	var submitted []job.Job
 	d.env.Submit = func(j job.Job) { submitted = append(submitted, j) }
 	d.Submit(job.Close{})

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -20,26 +19,22 @@ func (idleLogs) MarkChanged([]storage.LogID)                   {}
 
 // newCheckpointingDir returns a directory whose first checkpoint has begun, and its latest job. The directory has
 // 1,000 MiB free beyond twice its reserve.
-func newCheckpointingDir(level metadata.FeatureLevel) (*Dir, *job.Job) {
+func newCheckpointingDir() (*Dir, *job.Job) {
 	var last job.Job
 	d := New(Config{CheckpointBytes: 1 << 20}, Env{Submit: func(j job.Job) { last = j }, Now: func() clock.Instant { return 0 }})
 	d.Logs = idleLogs{}
 	d.SetReuseAge(time.Minute)
 	d.Space.Configure(100<<20, 0)
 	d.Space.EndMeasurement(10_000<<20, 1200<<20)
-	d.BeginCheckpoint(level, component.Moment{})
+	d.BeginCheckpoint(component.Moment{})
 	return d, &last
 }
 
-func TestReuseNeedsItsFeatureLevel(t *testing.T) {
-	for level, want := range map[metadata.FeatureLevel]storage.CheckpointOptions{
-		metadata.LevelFileReuse - 1: {},
-		metadata.LevelFileReuse:     {MinBaseBytes: 4096, Reuse: storage.ReusePolicy{MaxAge: time.Minute, MaxBytes: 250 << 20}},
-	} {
-		_, last := newCheckpointingDir(level)
-		if got := (*last).(job.BeginCheckpoint).Options; got != want {
-			t.Errorf("level %d: %+v, want %+v", level, got, want)
-		}
+func TestCheckpointsAreIncrementalAndReuseFiles(t *testing.T) {
+	want := storage.CheckpointOptions{MinBaseBytes: 4096, Reuse: storage.ReusePolicy{MaxAge: time.Minute, MaxBytes: 250 << 20}}
+	_, last := newCheckpointingDir()
+	if got := (*last).(job.BeginCheckpoint).Options; got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
@@ -55,7 +50,7 @@ func TestCheckpointReleasesDeletedData(t *testing.T) {
 		"under half":         {func(d *Dir) { d.Space.EndMeasurement(10_000<<20, 600<<20) }, true},
 		"a write found none": {func(d *Dir) { d.outOfSpace = true }, true},
 	} {
-		d, _ := newCheckpointingDir(metadata.LevelFileReuse)
+		d, _ := newCheckpointingDir()
 		d.JobDone(&job.Result{Job: job.FinishCheckpoint{}, Reuse: storage.ReuseStatus{Bytes: 250 << 20}})
 		c.change(d)
 		if d.CheckpointDue() != c.due {

@@ -43,7 +43,6 @@ type testNode struct {
 func newCluster(t testing.TB, partitions int32) *testCluster {
 	c := &testCluster{t: t, controller: 3}
 	records := []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelOperations},
 		&metadata.AddTopic{ID: ordersID, Name: "orders", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: "2"}}},
 	}
 	for _, id := range (ids{1, 2, 3}) {

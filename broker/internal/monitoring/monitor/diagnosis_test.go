@@ -27,7 +27,6 @@ func TestUnregisteredVoterIsAProblem(t *testing.T) {
 
 func TestPurgeIsAdvisedOnlyWithoutALeader(t *testing.T) {
 	c := newCluster(t, 1)
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeguards})
 	c.apply(&metadata.SetTrash{Topic: ordersID, Name: "orders", Trash: metadata.Trash{Deletion: 1, KeepMillis: 1e9}})
 	c.setISR(2, 3)
 	c.fence(1, true)

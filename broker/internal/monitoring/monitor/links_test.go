@@ -10,7 +10,7 @@ import (
 
 func TestLinkProblems(t *testing.T) {
 	v := &view{rules: health.DefaultRules()}
-	records := []metadata.Record{&metadata.SetFeatureLevel{Level: metadata.LevelLinks}, &metadata.Link{ID: 1, Name: "a", State: metadata.LinkActive}}
+	records := []metadata.Record{&metadata.Link{ID: 1, Name: "a", State: metadata.LinkActive}}
 	for i, state := range []metadata.MirrorState{metadata.MirrorActive, metadata.MirrorFailed, metadata.MirrorFailedOver} {
 		id := metadata.TopicID{1, byte(i)}
 		records = append(records, &metadata.AddTopic{ID: id, Name: string(state)}, &metadata.Mirror{Topic: id, Link: 1, State: state})

@@ -83,7 +83,6 @@ func (c *localChecks) run(v *view, host *health.HostReport) []health.Problem {
 	problems = append(problems, strayLogs(v)...)
 	problems = append(problems, recordsSetAside(v)...)
 	problems = append(problems, trailingReplicas(v)...)
-	problems = append(problems, inactiveQuorumCommit(v)...)
 	problems = append(problems, unusedJournalVolume(v)...)
 	problems = append(problems, expiringCertificates(v, host.Certificates)...)
 	problems = append(problems, nearLimits(v, slices.Concat(v.Limits, host.Limits))...)

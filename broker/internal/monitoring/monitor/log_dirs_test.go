@@ -17,7 +17,6 @@ var dirA, dirB = metadata.DirID{15: 1}, metadata.DirID{15: 2}
 // newClusterWithDirs gives node 1 the directories /a, with orders/0, and /b, with orders/1.
 func newClusterWithDirs(t *testing.T) (*testCluster, []telemetry.Dir) {
 	c := newCluster(t, 2)
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelLogDirs})
 	c.recordDirs(metadata.LogDir{ID: dirB})
 	c.apply(&metadata.ReplicaDir{Node: 1, Topic: ordersID, Index: 1, Dir: dirB})
 	dirs := []telemetry.Dir{{Path: "/a", ID: dirA, Replicas: 1}, {Path: "/b", ID: dirB, Replicas: 1}}

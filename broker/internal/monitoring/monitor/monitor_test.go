@@ -318,18 +318,6 @@ func TestRatesAndIdleLatencies(t *testing.T) {
 	}
 }
 
-func TestOlderReleasesGetNoReports(t *testing.T) {
-	c := newCluster(t, 1)
-	records := c.image.Records()[1:]
-	c.image = metadata.Image{}
-	c.apply(records...)
-	if out, messages := c.nodes[1].Tick(c.input(c.nodes[1])); len(messages) > 0 || !out.Status.Partial {
-		t.Errorf("%d messages at level %d", len(messages), c.image.FeatureLevel())
-	}
-	c.setISR()
-	c.expect(long, "no-leader/cluster firing")
-}
-
 func TestRulesAreCompleteAndDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/monitoring/alerts.md")
 	if err != nil {

@@ -14,7 +14,6 @@ import (
 // newQuorumCluster has one partition whose leader, node 3, has declared that one replica may be behind.
 func newQuorumCluster(t *testing.T) *testCluster {
 	c := newCluster(t, 1)
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit})
 	c.change(func(p *metadata.Partition) { p.Quorum = metadata.QuorumCommit{MaxBehind: 1, Leader: 3, NextLeader: 3} })
 	return c
 }
@@ -105,7 +104,6 @@ func TestStaticQuorumCommitAwaitsItsFeatureLevel(t *testing.T) {
 	c.nodes[1].sample.Config, _ = metadata.NewBrokerConfig([]metadata.Config{{Name: metadata.CommitConfig, Value: "quorum"}})
 	c.expect(10 * time.Second)
 	c.problem(health.SettingInactive)
-	c.apply(&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit})
 	if c.expect(10 * time.Second); c.reports(health.SettingInactive) {
 		t.Error("the notice outlasts the upgrade")
 	}

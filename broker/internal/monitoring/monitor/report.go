@@ -10,7 +10,6 @@ import (
 	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/internal/monitoring/alert"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/advice"
 )
 
 const (
@@ -128,14 +127,6 @@ func decodeReport(payload []byte) *report {
 	}
 	r.Values = r.Values[:min(len(r.Values), health.Columns)]
 	return r
-}
-
-// reportedAdvice returns the advice in a report. Releases up to 0.7.0 send only the sentence.
-func reportedAdvice(steps advice.Advice, sentence string) advice.Advice {
-	if len(steps) == 0 {
-		return advice.New("%s", sentence)
-	}
-	return steps
 }
 
 // truncateName truncates text from a client and makes it valid UTF-8, so that JSON does not change it.

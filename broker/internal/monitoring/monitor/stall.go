@@ -82,7 +82,7 @@ func (r *report) stallingLoop() *health.Problem {
 func explainStallingLoop(v *view, nodes ...metadata.NodeID) (cause string, next advice.Advice) {
 	for _, node := range nodes {
 		if p := v.recentReport(node).stallingLoop(); p != nil {
-			return fmt.Sprintf("the event loop of node %d keeps stalling; %s", node, p.Cause), reportedAdvice(p.Steps, p.NextStep)
+			return fmt.Sprintf("the event loop of node %d keeps stalling; %s", node, p.Cause), p.Steps
 		}
 	}
 	return "", nil

@@ -9,8 +9,16 @@ import (
 	"github.com/pawlbroker/pawl/internal/advice"
 )
 
-// heldRetentions reports each topic whose lowered retention is not in effect yet.
+// heldRetentions reports the hold of a migration, and each topic whose lowered retention is not in effect yet.
 func heldRetentions(d *diagnosis) {
+	if d.holdsCleanup {
+		problem := health.Problem{
+			Kind:  health.RetentionHeld,
+			Text:  "retention, compaction and the expiry of offsets are suspended in all topics, so the disks fill",
+			Cause: metadata.HoldConfig + " is set, because they could delete what the cluster kept before its migration",
+		}
+		d.add(advised(problem, advice.New("start every node, check the topics' retention, and run `pawl cluster config --delete "+metadata.HoldConfig+"`")))
+	}
 	problems := d.byKind[health.RetentionHeld]
 	for t := range d.Image.Trash() {
 		if t.InTrash() {

@@ -10,8 +10,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // API is one row of the table.
@@ -19,11 +17,6 @@ type API struct {
 	Key kmsg.Key
 	// Client is the versions served to clients, or nil if only nodes use the API.
 	Client *Versions
-	// Gates make some of those versions unavailable until the cluster reaches a feature level.
-	Gates []Gate
-	// Level, if set, is the feature level that enables the API. Below it the API is advertised, and a
-	// client's request gets UNSUPPORTED_VERSION, as from a Kafka broker on which the feature is off.
-	Level metadata.FeatureLevel
 	// Peer is how nodes send the API to each other, or nil if they do not.
 	Peer *Peer
 
@@ -43,12 +36,6 @@ type API struct {
 type Versions struct {
 	Advertised int16 // the lowest version in ApiVersions; at most Min
 	Min, Max   int16
-}
-
-// Gate makes the versions from From on depend on a feature level.
-type Gate struct {
-	From  int16
-	Level metadata.FeatureLevel
 }
 
 // Peer describes an API on the connections between nodes. Versions are not
@@ -160,27 +147,4 @@ func (a *API) RouteOf(req kmsg.Request) Route {
 		return a.RouteBy(req)
 	}
 	return a.Route
-}
-
-// ClientVersions returns the versions that clients may use at a feature level, or
-// false if there are none.
-func (a *API) ClientVersions(level metadata.FeatureLevel) (Versions, bool) {
-	if a.Client == nil {
-		return Versions{}, false
-	}
-	v := *a.Client
-	for v.Max >= v.Min && a.IsGated(v.Max, level) {
-		v.Max--
-	}
-	return v, v.Max >= v.Min
-}
-
-// IsGated reports whether a version requires a higher feature level.
-func (a *API) IsGated(version int16, level metadata.FeatureLevel) bool {
-	return slices.ContainsFunc(a.Gates, func(g Gate) bool { return version >= g.From && level < g.Level })
-}
-
-// AnyGated reports whether any version of any API requires a higher feature level.
-func AnyGated(level metadata.FeatureLevel) bool {
-	return slices.ContainsFunc(table, func(a *API) bool { return a.Client != nil && a.IsGated(a.Client.Max, level) })
 }

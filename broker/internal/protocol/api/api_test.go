@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
 // Package broker tests that every row has a handler.
@@ -25,9 +23,6 @@ func TestEveryRowIsComplete(t *testing.T) {
 		check(a.Errors != nil || a.Key >= PeerHello, "no error response")
 		if v := a.Client; v != nil {
 			check(v.Advertised <= v.Min && v.Min <= v.Max && v.Max <= a.Key.Request().MaxVersion(), "invalid versions")
-		}
-		for _, g := range a.Gates {
-			check(a.Client != nil && g.From <= a.Client.Max && g.Level > metadata.LevelBase && g.Level <= metadata.NewestLevel, "invalid gate")
 		}
 	}
 }
@@ -86,18 +81,6 @@ func TestErrorResponseMirrorsRequest(t *testing.T) {
 	} {
 		if got := Lookup(req.Key()).Errors(req, e); !bytes.Equal(got.AppendTo(nil), want.AppendTo(nil)) {
 			t.Errorf("got %+v, want %+v", got, want)
-		}
-	}
-}
-
-func TestGatesWithholdVersions(t *testing.T) {
-	a := API{Client: versions(1, 5), Gates: []Gate{{From: 0, Level: 2}, {From: 4, Level: 3}}}
-	if v, ok := a.ClientVersions(1); ok {
-		t.Errorf("level 1: got %+v, want no versions", v)
-	}
-	for level, want := range map[metadata.FeatureLevel]int16{2: 3, 3: 5} {
-		if v, ok := a.ClientVersions(level); !ok || v.Max != want {
-			t.Errorf("level %d: got %+v, want versions up to %d", level, v, want)
 		}
 	}
 }

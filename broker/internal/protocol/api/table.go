@@ -3,7 +3,6 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
@@ -22,8 +21,7 @@ const (
 // lacks.
 //
 // Type API documents the fields. A row without Client is used only between nodes, and one without Peer only by
-// clients. Level is the feature level that the cluster must reach to enable the API, and Gates require a level for
-// some of its versions. Errors says how to build the response to a request that fails as a whole (see errors.go):
+// clients. Errors says how to build the response to a request that fails as a whole (see errors.go):
 //   - topLevel(fields...) sets the response's own error code, and sets the named fields to -1.
 //   - perEntry("Topics.Partitions", fields...) also repeats the error for each entry of those nested lists
 //     of the request, and sets the fields of the innermost entries. "A>B" is a list that is named A in the
@@ -32,15 +30,14 @@ const (
 //   - f.since(v, g) uses f below version v, and g from v on.
 var table = []*API{
 	// Versions 0 to 2 are advertised and rejected: without version 0, librdkafka before 2.11.1 disables gzip, snappy
-	// and lz4 (KAFKA-18659). Version 12 adds partitions to a transaction (KIP-890). From LevelQueues on, nodes also
+	// and lz4 (KAFKA-18659). Version 12 adds partitions to a transaction (KIP-890). Nodes also
 	// send Produce to each other, to write the dead letters of share groups.
 	{Key: kmsg.Produce, Client: &Versions{Advertised: 0, Min: 3, Max: 13}, Route: Partition, ACL: onTopic(write),
-		Gates:  []Gate{{From: 12, Level: metadata.LevelTransactions}},
 		Errors: perEntry("Topics.Partitions", "BaseOffset", "LogAppendTime"),
 		Peer:   &Peer{Version: 13, Link: DeadLetterLink}},
 	{Key: kmsg.Fetch, Client: versions(4, 18), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions", "HighWatermark"),
 		Peer: &Peer{Version: 17, Link: FetchLink, Sender: sender(func(r *kmsg.FetchRequest) int32 { return r.ReplicaState.ID })}},
-	// From the feature level LevelQueues on, group coordinators send it to compute the lag of share groups.
+	// Group coordinators send it to compute the lag of share groups.
 	{Key: kmsg.ListOffsets, Client: versions(1, 11), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions"),
 		Peer: &Peer{Version: 7, Link: ForwardLink}},
 	{Key: kmsg.Metadata, Client: versions(0, 13), Route: Node, ACL: onTopic(describe), Errors: perEntry("Topics")},
@@ -64,20 +61,20 @@ var table = []*API{
 		Errors: perEntry("TopicNames>Topics").since(6, perEntry("Topics"))},
 	{Key: kmsg.DeleteRecords, Client: versions(0, 2), Route: Partition, ACL: onTopic(remove),
 		Errors: perEntry("Topics.Partitions", "LowWatermark")},
-	{Key: kmsg.InitProducerID, Client: versions(0, 5), Gates: transactionsFrom(5), Route: Node, ACL: onCluster(idempotentWrite),
+	{Key: kmsg.InitProducerID, Client: versions(0, 5), Route: Node, ACL: onCluster(idempotentWrite),
 		Errors: topLevel("ProducerID", "ProducerEpoch")},
 	{Key: kmsg.OffsetForLeaderEpoch, Client: versions(2, 4), Route: Partition, ACL: onTopic(describe), Errors: perEntry("Topics.Partitions")},
-	{Key: kmsg.AddPartitionsToTxn, Client: versions(0, 5), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+	{Key: kmsg.AddPartitionsToTxn, Client: versions(0, 5), Route: TransactionCoordinator, ACL: onTransactionalID(write),
 		Errors: perEntry("Topics.Partitions").since(4, perEntry("Transactions.Topics.Partitions").entriesOnly()),
 		Peer:   &Peer{Version: 5, Link: TransactionLink}},
-	{Key: kmsg.AddOffsetsToTxn, Client: versions(0, 4), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+	{Key: kmsg.AddOffsetsToTxn, Client: versions(0, 4), Route: TransactionCoordinator, ACL: onTransactionalID(write),
 		Errors: topLevel()},
-	{Key: kmsg.EndTxn, Client: versions(0, 5), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(write),
+	{Key: kmsg.EndTxn, Client: versions(0, 5), Route: TransactionCoordinator, ACL: onTransactionalID(write),
 		Errors: topLevel("ProducerID", "ProducerEpoch")},
-	{Key: kmsg.WriteTxnMarkers, Client: versions(1, 2), Gates: transactionsFrom(0), Route: Node, ACL: onCluster(alter),
+	{Key: kmsg.WriteTxnMarkers, Client: versions(1, 2), Route: Node, ACL: onCluster(alter),
 		Errors: perEntry("Markers.Topics.Partitions"), Peer: &Peer{Version: 2, Link: MarkerLink}},
 	// The node verifies the transaction and passes it to the group coordinator.
-	{Key: kmsg.TxnOffsetCommit, Client: versions(0, 6), Gates: transactionsFrom(0), Route: Node, ACL: onTransactionalID(write),
+	{Key: kmsg.TxnOffsetCommit, Client: versions(0, 6), Route: Node, ACL: onTransactionalID(write),
 		Errors: perEntry("Topics.Partitions")},
 	{Key: kmsg.DescribeACLs, Client: versions(1, 3), Route: Image, ACL: onCluster(describe), Errors: topLevel()},
 	{Key: kmsg.CreateACLs, Client: versions(1, 3), Route: Controller, ACL: onCluster(alter), Errors: perEntry("Creations>Results")},
@@ -85,7 +82,7 @@ var table = []*API{
 	{Key: kmsg.DescribeConfigs, Client: versions(1, 4), Route: Image, ACL: onNamedResource(describeConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterConfigs, Client: versions(0, 2), Route: Controller, ACL: onNamedResource(alterConfigs), Errors: perEntry("Resources")},
 	{Key: kmsg.AlterReplicaLogDirs, Client: versions(1, 2), Route: Node, ACL: onCluster(alter), Errors: perLogDirReplica},
-	// Before version 3 a failure is an empty response. From the feature level LevelAvailability on, the
+	// Before version 3 a failure is an empty response. The
 	// controller sends this request to brokers to plan replica moves.
 	{Key: kmsg.DescribeLogDirs, Client: versions(1, 5), Route: Node, ACL: onCluster(describe), Errors: topLevel(),
 		Peer: &Peer{Version: 4, Link: ForwardLink}},
@@ -113,7 +110,7 @@ var table = []*API{
 		Peer: &Peer{Version: 3, Link: ControlLink, Sender: sender(func(r *kmsg.AlterPartitionRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.UpdateFeatures, Client: versions(0, 2), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.Envelope, Route: Connection, ACL: onCluster(clusterAction), Errors: topLevel(), Peer: &Peer{Link: ForwardLink}},
-	// From LevelSchemas on, a tagged field makes it a request to the schema registry, which nodes forward.
+	// A tagged field makes it a request to the schema registry, which nodes forward.
 	{Key: kmsg.DescribeCluster, Client: versions(0, 2), RouteBy: describeClusterRoute, ACL: ACL{Public: true}, Errors: topLevel(),
 		Peer: &Peer{Link: SchemaLink}},
 	{Key: kmsg.DescribeProducers, Client: versions(0, 0), Route: Partition, ACL: onTopic(read), Errors: perEntry("Topics.Partitions")},
@@ -122,9 +119,9 @@ var table = []*API{
 	{Key: kmsg.BrokerHeartbeat, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel(),
 		Peer: &Peer{Version: 1, Link: ControlLink, Sender: sender(func(r *kmsg.BrokerHeartbeatRequest) int32 { return r.BrokerID })}},
 	{Key: kmsg.UnregisterBroker, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
-	{Key: kmsg.DescribeTransactions, Client: versions(0, 0), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
+	{Key: kmsg.DescribeTransactions, Client: versions(0, 0), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
 		Errors: perEntry("TransactionalIDs>TransactionStates")},
-	{Key: kmsg.ListTransactions, Client: versions(0, 2), Gates: transactionsFrom(0), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
+	{Key: kmsg.ListTransactions, Client: versions(0, 2), Route: TransactionCoordinator, ACL: onTransactionalID(describe),
 		Errors: topLevel()},
 	{Key: kmsg.AllocateProducerIDs, Route: Controller, ACL: onCluster(clusterAction), Errors: topLevel("ProducerIDStart"),
 		Peer: &Peer{Link: ForwardLink, Sender: sender(func(r *kmsg.AllocateProducerIDsRequest) int32 { return r.BrokerID })}},
@@ -132,13 +129,13 @@ var table = []*API{
 	{Key: kmsg.ConsumerGroupDescribe, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(describe), Errors: perEntry("Groups")},
 	{Key: kmsg.ListConfigResources, Client: versions(0, 1), Route: Image, ACL: onCluster(describeConfigs), Errors: topLevel()},
 	{Key: kmsg.DescribeTopicPartitions, Client: versions(0, 0), Route: Image, ACL: onTopic(describe), Errors: perEntry("Topics")},
-	{Key: kmsg.ShareGroupHeartbeat, Client: versions(1, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(read),
+	{Key: kmsg.ShareGroupHeartbeat, Client: versions(1, 1), Route: GroupCoordinator, ACL: onGroup(read),
 		Errors: topLevel()},
-	{Key: kmsg.ShareGroupDescribe, Client: versions(1, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(describe),
+	{Key: kmsg.ShareGroupDescribe, Client: versions(1, 1), Route: GroupCoordinator, ACL: onGroup(describe),
 		Errors: perEntry("GroupIDs>Groups")},
-	{Key: kmsg.ShareFetch, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel()},
+	{Key: kmsg.ShareFetch, Client: versions(1, 2), Route: Node, ACL: onGroup(read), Errors: topLevel()},
 	// From LevelSafeDefaults, a share coordinator sends it to remind a leader of pending dead letters.
-	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read), Errors: topLevel(),
+	{Key: kmsg.ShareAcknowledge, Client: versions(1, 2), Route: Node, ACL: onGroup(read), Errors: topLevel(),
 		Peer: &Peer{Version: 2, Link: ShareStateLink}},
 	{Key: kmsg.AddRaftVoter, Client: versions(0, 1), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 	{Key: kmsg.RemoveRaftVoter, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
@@ -157,17 +154,17 @@ var table = []*API{
 	{Key: kmsg.ReadShareGroupStateSummary, Client: versions(0, 1), Route: ShareCoordinator, ACL: onCluster(clusterAction),
 		Errors: perEntry("Topics.Partitions"),
 		Peer:   &Peer{Version: 1, Link: ShareStateLink}},
-	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read),
+	{Key: kmsg.StreamsGroupHeartbeat, Client: versions(0, 1), Route: Node, ACL: onGroup(read),
 		Errors: streamsHeartbeatError},
-	{Key: kmsg.StreamsGroupDescribe, Client: versions(0, 1), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(describe),
+	{Key: kmsg.StreamsGroupDescribe, Client: versions(0, 1), Route: Node, ACL: onGroup(describe),
 		Errors: perEntry("Groups")},
-	{Key: kmsg.DescribeShareGroupOffsets, Client: versions(0, 1), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(describe),
+	{Key: kmsg.DescribeShareGroupOffsets, Client: versions(0, 1), Route: GroupCoordinator, ACL: onGroup(describe),
 		Errors: perEntry("Groups")},
-	{Key: kmsg.AlterShareGroupOffsets, Client: versions(0, 0), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(read),
+	{Key: kmsg.AlterShareGroupOffsets, Client: versions(0, 0), Route: GroupCoordinator, ACL: onGroup(read),
 		Errors: topLevel()},
-	{Key: kmsg.DeleteShareGroupOffsets, Client: versions(0, 0), Level: metadata.LevelQueues, Route: GroupCoordinator, ACL: onGroup(remove),
+	{Key: kmsg.DeleteShareGroupOffsets, Client: versions(0, 0), Route: GroupCoordinator, ACL: onGroup(remove),
 		Errors: topLevel()},
-	{Key: kmsg.StreamsGroupTopologyDescriptionUpdate, Client: versions(0, 0), Level: metadata.LevelQueues, Route: Node, ACL: onGroup(read),
+	{Key: kmsg.StreamsGroupTopologyDescriptionUpdate, Client: versions(0, 0), Route: Node, ACL: onGroup(read),
 		Errors: topLevel()},
 	{Key: kmsg.UnregisterController, Client: versions(0, 0), Route: Controller, ACL: onCluster(alter), Errors: topLevel()},
 
@@ -189,12 +186,6 @@ func describeClusterRoute(req kmsg.Request) Route {
 
 func versions(lowest, highest int16) *Versions {
 	return &Versions{Advertised: lowest, Min: lowest, Max: highest}
-}
-
-// transactionsFrom makes the versions from version on unavailable until the cluster's feature level enables
-// transactions.
-func transactionsFrom(version int16) []Gate {
-	return []Gate{{From: version, Level: metadata.LevelTransactions}}
 }
 
 // sender adapts a function that reads the sender's node id from one type of request, for Peer.Sender.

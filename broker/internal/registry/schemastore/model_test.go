@@ -46,7 +46,6 @@ type fixture struct {
 func newFixture() *fixture {
 	f := &fixture{host: coordinationtest.New(Definition(0))}
 	f.cluster.Hosts = []*coordinationtest.Host{f.host}
-	f.cluster.Apply(&metadata.SetFeatureLevel{Level: metadata.LevelSchemas})
 	f.cluster.Grow(metadata.Schemas, 1)
 	f.Client = &registry.Client{
 		Send:  f.send,

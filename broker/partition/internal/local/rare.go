@@ -1,9 +1,7 @@
 package local
 
 import (
-	"cmp"
 	"fmt"
-	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -28,7 +26,6 @@ type RareState struct {
 	BacklogEnd        record.Offset        // a rebalance throttles this new replica below this offset
 	Copies            []*ReplicaCopy       // transfers to the replicas that a reassignment adds
 	Failures          *Failures            // the requests that have failed on the leader, or nil
-	CatchUp           CatchUp              // the progress of a throttled follower outside the ISR
 	Throttled         bool                 // the follower waits for a throttle, and marks its fetches accordingly
 	Abandoned         bool                 // the reassignment that added the replica was cancelled or replaced
 	Removed           bool                 // a reassignment has removed the replica; see Table.RetainRemoved
@@ -145,32 +142,6 @@ type LeaderHold struct {
 	Epoch        record.LeaderEpoch
 	Decided      bool
 	Held, Chosen bool
-}
-
-// CatchUp tells a follower below metadata.LevelGuards when commits may be waiting for it.
-// Before a follower joins the ISR, the leader holds back
-// the high watermark once that follower has reached a recent log end. The follower knows only the high watermarks,
-// which are no greater, so it compares its log with those.
-type CatchUp struct {
-	older, newer record.Offset // samples of the leader's high watermark; 0 before the first
-	sampledAt    clock.Instant
-	AwaitedUntil clock.Instant
-}
-
-// catchUpSampleInterval exceeds the lag at which a leader begins to wait for a follower.
-const catchUpSampleInterval = 250 * time.Millisecond
-
-// Observe takes the last batch and the high watermark of a response from the leader of epoch. maxLag is the longest
-// time for which a leader waits.
-func (c *CatchUp) Observe(last record.Batch, highWatermark record.Offset, epoch record.LeaderEpoch, maxLag time.Duration, now clock.Instant) {
-	if c.older == 0 || now.Sub(c.sampledAt) >= catchUpSampleInterval {
-		c.older, c.newer, c.sampledAt = cmp.Or(c.newer, highWatermark), highWatermark, now
-	}
-	// A high watermark that does not cover the earlier epochs may be that of an old checkpoint.
-	isStale := last.LeaderEpoch() < epoch && c.older < last.NextOffset()
-	if last.NextOffset() >= c.older && !isStale {
-		c.AwaitedUntil = now.Add(maxLag)
-	}
 }
 
 // A ReplicaCopy is the copy of a partition to a new replica, as its leader or that replica sees it.

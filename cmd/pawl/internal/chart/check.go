@@ -113,6 +113,11 @@ func (s *step) checkRollout(ctx context.Context, cfg standalone.Config, pods int
 		s.say("the restarts were not checked: the highest pod is not ready or cannot be reached, so this change may be the correction")
 		return nil
 	}
+	if highest > 0 { // a single node migrates by itself
+		if err := s.checkLevel(ctx); err != nil {
+			return err
+		}
+	}
 	var unready error
 	voters, unreadyVoters := len(cfg.Cluster.Controllers), 0
 	for i := range highest {

@@ -102,6 +102,7 @@ func (n *Node) Start() error {
 		return err
 	}
 	n.cluster.platform.Configure(&cfg, n.ID)
+	cfg.Node.Upgrade = true // all nodes are in this process
 	if n.broker, err = standalone.Start(cfg, log); err != nil {
 		return err
 	}

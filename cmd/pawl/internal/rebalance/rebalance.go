@@ -25,7 +25,7 @@ import (
 )
 
 // ErrUnsupported is returned by a cluster whose controller does not plan moves.
-var ErrUnsupported = fmt.Errorf("planned moves need a cluster at %s %d: see pawl cluster upgrade", metadata.FeatureName, metadata.LevelAvailability)
+var ErrUnsupported = errors.New("planned moves need a pawl cluster")
 
 // Result is the output of the commands that plan moves.
 type Result struct {

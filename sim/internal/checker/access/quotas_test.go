@@ -29,7 +29,6 @@ func TestClientsShareAMeterOnlyIfTheyShareAQuota(t *testing.T) {
 		{"by both, same client", metadata.QuotaEntity{User: each, ClientID: each}, "User:a", "x", true},
 	} {
 		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelOperations},
 			&metadata.ClientQuota{Entity: tc.entity, Key: produceKey, ValueBits: math.Float64bits(rate)},
 		})
 		if err != nil {

@@ -89,16 +89,14 @@ func (c change) checkRestarts() {
 	if len(next.Replicas) == 1 { // there is no other log to prefer
 		return
 	}
-	if c.after.FeatureLevel() >= metadata.LevelRecovery {
-		for _, node := range minus(next.ELR, next.Restarted) {
-			// A comparison of logs clears the marks of its winners, and elects one of them if it can. It
-			// cannot while the ISR has members, or if the winner has gone offline since its report.
-			canBeElected := len(next.ISR) == 0 && isAvailable(c.after, next, node)
-			mayHaveWon := next.Leader != old.Leader || next.Leader == metadata.NoNode && !canBeElected
-			markIsLost := slices.Contains(old.Restarted, node) && !mayHaveWon
-			if c.restarted(node) || markIsLost {
-				c.fail("a restarted replica is not trusted", "it is eligible without being marked", node)
-			}
+	for _, node := range minus(next.ELR, next.Restarted) {
+		// A comparison of logs clears the marks of its winners, and elects one of them if it can. It
+		// cannot while the ISR has members, or if the winner has gone offline since its report.
+		canBeElected := len(next.ISR) == 0 && isAvailable(c.after, next, node)
+		mayHaveWon := next.Leader != old.Leader || next.Leader == metadata.NoNode && !canBeElected
+		markIsLost := slices.Contains(old.Restarted, node) && !mayHaveWon
+		if c.restarted(node) || markIsLost {
+			c.fail("a restarted replica is not trusted", "it is eligible without being marked", node)
 		}
 	}
 	for _, node := range next.ISR {

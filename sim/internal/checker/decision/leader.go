@@ -69,7 +69,7 @@ func (c change) checkEpochs() {
 		c.fail("epochs rise exactly when they must", "a removed replica is not fenced", next.Leader)
 	case rose && next.Leader == old.Leader && !removesReplica && !c.restarted(old.Leader) && !c.isForced():
 		c.fail("epochs rise exactly when they must", "the leader epoch rose without a cause", next.Leader)
-	case c.after.FeatureLevel() >= metadata.LevelRecovery && c.isUnclean() && !old.Recovering && next.UncleanEpoch != next.LeaderEpoch:
+	case c.isUnclean() && !old.Recovering && next.UncleanEpoch != next.LeaderEpoch:
 		c.fail("epochs rise exactly when they must", "an unclean election is not recorded", next.Leader)
 	case !c.isUnclean() && next.UncleanEpoch != old.UncleanEpoch:
 		c.fail("epochs rise exactly when they must", "a clean election is recorded as unclean", next.Leader)
@@ -84,7 +84,7 @@ func (c change) checkElection() {
 		return
 	}
 	needsComparison := len(c.next.ELR) > 0 && !c.topic.Config(c.defaults).UncleanLeaderAllowed
-	hasRestarted := slices.Contains(old.Restarted, leader) || c.restarted(leader) && c.after.FeatureLevel() >= metadata.LevelRecovery
+	hasRestarted := slices.Contains(old.Restarted, leader) || c.restarted(leader)
 	if needsComparison && hasRestarted && len(c.delta.Brokers) > 0 {
 		c.fail("a restarted replica is not trusted", "it is elected without a comparison of logs", leader)
 	}

@@ -16,7 +16,6 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 		old.Quorum = metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1}
 		next := &metadata.Partition{Topic: old.Topic, Replicas: old.Replicas, ISR: nodes{test.elected}, Leader: test.elected, LeaderEpoch: 1, Epoch: 1}
 		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
 			&metadata.RegisterBroker{Node: 1, Epoch: 0}, &metadata.RegisterBroker{Node: 2, Epoch: 1, Fenced: true}, &metadata.RegisterBroker{Node: 3, Epoch: 2, Fenced: true},
 			&metadata.AddTopic{ID: old.Topic, Name: "t", Configs: []metadata.Config{{Name: "min.insync.replicas", Value: test.minISR}}}, old,
 		})
@@ -36,7 +35,6 @@ func TestOnlyTheLastLeaderMayDoWithoutTheOtherMembers(t *testing.T) {
 // violates reports whether a rule rejects a change in a cluster of three working brokers. The entry changes the brokers given.
 func violates(t *testing.T, rule func(change), old, next metadata.Partition, brokers ...metadata.NodeID) (violated bool) {
 	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-		&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit},
 		&metadata.RegisterBroker{Node: 1, Epoch: 0}, &metadata.RegisterBroker{Node: 2, Epoch: 1}, &metadata.RegisterBroker{Node: 3, Epoch: 2},
 	})
 	if err != nil {

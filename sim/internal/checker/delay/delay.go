@@ -41,9 +41,8 @@ type checker struct {
 	cluster.NopObserver
 	*cluster.Cluster
 	disturbances
-	requests  requests
-	throttles throttles
-	leaders   []map[storage.LogID]*leadership // by machine
+	requests requests
+	leaders  []map[storage.LogID]*leadership // by machine
 
 	heartbeatInterval time.Duration         // in simulated time on the slowest clock
 	brokerConfig      metadata.BrokerConfig // the static settings
@@ -73,12 +72,11 @@ type wait struct {
 // Attach adds the checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	k := &checker{Cluster: c, disturbances: newDisturbances(c), waits: map[waitKey]*wait{}}
-	k.throttles = throttles{rates: map[metadata.NodeID]int64{}, bytesPerSecond: maxRate}
 	k.requests.pending = make([][]request, len(c.Machines))
 	k.leaders = make([]map[storage.LogID]*leadership, len(c.Machines))
 	c.Observers = append(c.Observers, k)
 	c.Taps = append(c.Taps, k)
-	c.OnApplied = append(c.OnApplied, k.applied, k.trackLeaders, k.trackRates)
+	c.OnApplied = append(c.OnApplied, k.applied, k.trackLeaders)
 }
 
 // Starting implements cluster.Observer.

@@ -19,7 +19,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/workload"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
-	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -275,46 +274,6 @@ func (f *fixture) excusedBy(allow func()) string {
 		}
 	}
 	return f.Check.First().Check
-}
-
-func TestThrottleExcusesAWaitOnlyUntilItsDebtIsPaid(t *testing.T) {
-	f := newFixture(t)
-	throttled := &metadata.Topic{Configs: []metadata.Config{{Name: "follower.replication.throttled.replicas", Value: "*"}}}
-	f.throttles = throttles{bytesPerSecond: 1000}
-	response := &wire.FetchResponse{Topics: []wire.FetchTopic{{Partitions: []wire.FetchPartition{{Records: storage.Region{Len: 10}}}}}}
-	for _, test := range []struct {
-		ago  time.Duration
-		want string
-	}{{0, "delay-throttle"}, {time.Second, "a check"}} {
-		f.throttles.paidAt = 0
-		f.throttles.charge(response, f.now().Add(-test.ago))
-		if got := f.excusedBy(func() { f.allowThrottle(throttled, f.partition()) }); got != test.want {
-			t.Errorf("%v after a response: got %q, want %q", test.ago, got, test.want)
-		}
-	}
-}
-
-func TestThrottleExcusesDeleteRecordsOnlyAtOldFeatureLevels(t *testing.T) {
-	f := newFixture(t)
-	image, catchingUp := f.Check.Newest(), f.partition()
-	plain, _ := image.TopicByID(catchingUp.Topic)
-	inSync := &metadata.Partition{Replicas: catchingUp.ISR, ISR: catchingUp.ISR}
-	deletion := request{key: kmsg.DeleteRecords.Int16(), since: f.now(), limit: f.roundTrip()}
-	produce := request{key: kmsg.Produce.Int16()}
-	var old metadata.Image
-	if !deletion.waitsForThrottle(old, catchingUp) {
-		t.Error("a throttled replica outside the ISR does not excuse DeleteRecords")
-	}
-	if deletion.waitsForThrottle(image, catchingUp) || deletion.waitsForThrottle(old, inSync) || produce.waitsForThrottle(old, catchingUp) {
-		t.Error("a request is excused although no throttle delays it")
-	}
-	deletion.add("", plain.ID, 0)
-	leader := f.Machine(catchingUp.Leader).Index
-	f.requests.pending[leader] = append(f.requests.pending[leader], deletion)
-	f.RunFor(cluster.HealLimit)
-	if v := f.Check.First(); v == nil || v.Check != "requests are not delayed" {
-		t.Errorf("got %v, want a delayed request", v)
-	}
 }
 
 func TestCorruptionReportExcusesOnlyACorruptedLeader(t *testing.T) {

@@ -47,7 +47,7 @@ func (c *checker) commitsOnQuorum(leader *cluster.Machine, p *metadata.Partition
 	}
 	image := leader.Node.Image()
 	writeQuorum := max(len(p.Replicas)/2+1, image.EffectiveMinISR(p))
-	return image.FeatureLevel() >= metadata.LevelQuorumCommit && len(p.ISR)-int(p.Quorum.MaxBehind) >= writeQuorum
+	return len(p.ISR)-int(p.Quorum.MaxBehind) >= writeQuorum
 }
 
 // awaitsDeclaration reports whether a leader needs the controller before it can commit: the declaration is an earlier

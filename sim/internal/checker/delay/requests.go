@@ -50,8 +50,7 @@ type request struct {
 	partitions []partitionName
 	// partitionsQuiet is the time from which the partitions and the links to their leaders are quiet. It is kept
 	// between checks, so that a partition's disturbance still counts after the partition is deleted.
-	partitionsQuiet  clock.Instant
-	mayAwaitThrottle bool // waitsForThrottle has held at some check
+	partitionsQuiet clock.Instant
 }
 
 // partitionName has the topic's name or else its id.
@@ -234,9 +233,6 @@ func (c *checker) confirmation() time.Duration {
 
 // Replied implements cluster.Tap.
 func (c *checker) Replied(m *cluster.Machine, caller broker.Caller, resp wire.Response) {
-	if fetched, ok := resp.Body.(*wire.FetchResponse); ok {
-		c.throttles.charge(fetched, c.now())
-	}
 	pending := c.requests.pending[m.Index]
 	if i := slices.IndexFunc(pending, func(r request) bool { return r.caller == caller }); i >= 0 {
 		c.checkRequest(m, &pending[i])
@@ -298,10 +294,6 @@ func (c *checker) requestQuiet(node metadata.NodeID, r *request) clock.Instant {
 			if r.key == kmsg.DeleteRecords.Int16() && c.mayHaveDivergedReplica(p) {
 				r.partitionsQuiet = max(r.partitionsQuiet, c.now())
 			}
-			r.mayAwaitThrottle = r.mayAwaitThrottle || r.waitsForThrottle(image, p)
-			if topic, _ := image.TopicByID(p.Topic); r.mayAwaitThrottle {
-				c.allowThrottle(topic, p)
-			}
 		}
 		quiet = max(quiet, r.partitionsQuiet)
 		if r.partitionsQuiet == 0 && image.Deleted(name.id) { // no sample has seen its replicas
@@ -331,12 +323,6 @@ func (c *checker) mayHaveDivergedReplica(p *metadata.Partition) bool {
 		status, _ := node.Table().Glance(logOf(p))
 		return len(status.Epochs) > 0 && p.MayHaveLost(status.Epochs[len(status.Epochs)-1].Epoch)
 	})
-}
-
-// waitsForThrottle reports whether r may wait for a throttled replica of p. DeleteRecords waits for the replicas outside
-// the ISR too (KIP-107). Below LevelGuards, those learn the log start offset only when their throttle lets them fetch.
-func (r *request) waitsForThrottle(image metadata.Image, p *metadata.Partition) bool {
-	return r.key == kmsg.DeleteRecords.Int16() && len(p.ISR) < len(p.Replicas) && image.FeatureLevel() < metadata.LevelGuards
 }
 
 // planningTime is what the planner of replica moves may take. Some simulated nodes give it only a few steps in each

@@ -91,7 +91,7 @@ func (c *healthChecker) updateSettled(status *health.Status) bool {
 	now := c.Kernel.Now()
 	for _, m := range c.Machines {
 		c.unsettledAt = max(c.unsettledAt, min(m.DisturbedUntil, now))
-		if status.Partial || !isHealthy(m) || !m.Node.Connected() && !m.Node.Leased() {
+		if !isHealthy(m) || !m.Node.Connected() && !m.Node.Leased() {
 			c.unsettledAt = now
 		}
 	}

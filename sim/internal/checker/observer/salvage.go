@@ -55,7 +55,7 @@ func newSalvageChecker(b base) *salvageChecker {
 // corrupted.
 func (c *salvageChecker) Starting(m *cluster.Machine, cfg *broker.Config) {
 	replicated := len(c.Machines) > 1 && c.Config.Replication > 1
-	if replicated || m.Generation == 1 || m.Corrupted || m.OldRelease || c.Check.WasAltered(m.Index) {
+	if replicated || m.Generation == 1 || m.Corrupted || c.Check.WasAltered(m.Index) {
 		return
 	}
 	c.candidateStarts++

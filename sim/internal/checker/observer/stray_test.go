@@ -20,7 +20,7 @@ func TestOnlyAnUnconfirmedElectionExcusesAStrayLog(t *testing.T) {
 		p := test.p
 		p.Topic, p.Replicas, p.ISR, p.Leader, p.LeaderEpoch = topic, nodes, nodes, 1, 3
 		image, _, err := metadata.Restore(metadata.Image{}, 1, []metadata.Record{
-			&metadata.SetFeatureLevel{Level: metadata.LevelQuorumCommit}, &metadata.RegisterBroker{Node: 1}, &metadata.AddTopic{ID: topic, Name: "t"}, &p,
+			&metadata.RegisterBroker{Node: 1}, &metadata.AddTopic{ID: topic, Name: "t"}, &p,
 		})
 		if got := awaitsConfirmation(image, storage.LogID{Topic: topic}); err != nil || got != test.want {
 			t.Errorf("%s: got %t and %v, want %t", name, got, err, test.want)

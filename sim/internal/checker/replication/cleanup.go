@@ -149,12 +149,6 @@ func (c *cleanupChecker) originalBatches(replica *replicaState, j job.Append) (b
 	return batches, rewritten
 }
 
-func (c *cleanupChecker) checkCleanupLevel(node *nodeState, j job.Job) {
-	if c.Host.Level(node.index()) < metadata.LevelCleanup {
-		c.Violate("nothing expires before the upgrade", "a job at the base level: node %d submits %v", node.id, j)
-	}
-}
-
 // checkRaiseStart checks a job that raises a log start offset. That is always allowed up to model.Deletable, below
 // which records have already expired or a client has asked to delete them. Beyond that offset, the topic's
 // retention settings must justify it.
@@ -164,7 +158,6 @@ func (c *cleanupChecker) checkRaiseStart(replica *replicaState, j job.RaiseStart
 	if model == nil || j.Start <= model.Deletable {
 		return
 	}
-	c.checkCleanupLevel(node, j)
 	view := c.Host.View(node.index(), j.Log)
 	config := c.Host.TopicConfig(node.index(), j.Log.Topic)
 	era := c.partitionModel(j.Log).eras[replica.commit.era]
@@ -214,7 +207,6 @@ func (c *cleanupChecker) bytesFrom(replica *replicaState, view storage.View, off
 // the model records that pass.
 func (c *cleanupChecker) checkCompaction(replica *replicaState, j job.Job) {
 	node, id := replica.node, replica.id
-	c.checkCleanupLevel(node, j)
 	model := c.ModelOf(id)
 	config := c.Host.TopicConfig(node.index(), id.Topic)
 	if model == nil || !config.Compact {

@@ -26,8 +26,6 @@ type Host struct {
 	// StartClock, if set, returns the present by the earliest clock with which a running node may have started. It
 	// reports false if that clock was not behind.
 	StartClock func(node int) (record.Timestamp, bool)
-	// Level returns the cluster's feature level (like Kafka's metadata.version) as a running node knows it now.
-	Level func(node int) metadata.FeatureLevel
 	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
 	// Status, if set, returns a running node's current status of a replica, which the checker otherwise sees after each step.

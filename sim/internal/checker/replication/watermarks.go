@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -36,9 +35,6 @@ func (c *jobChecker) checkSubmittedWatermarks(node *nodeState, j job.Job) {
 	for _, w := range watermarks {
 		replica := node.replica(w.Log)
 		replica.process.lastWatermark = new(w.Offset)
-		if c.meta.Newest().FeatureLevel() < metadata.LevelWatermark {
-			c.Violate("high watermarks wait for the feature level", "%s on node %d", replica.name(), node.id)
-		}
 	}
 	if a, ok := j.(job.Append); ok && synced {
 		replica := node.replica(a.Log)

@@ -64,7 +64,7 @@ func (c *checker) checkUnverifiedElection(p *metadata.Partition) {
 			name, punctual, p)
 	default:
 		// A punctual replica that was not eligible must rejoin by itself, unless it restarts first.
-		isFirst := p.UnverifiedEpoch == 0 && c.image.FeatureLevel() >= metadata.LevelClusterDefaults
+		isFirst := p.UnverifiedEpoch == 0
 		for _, node := range c.NodeIDs() {
 			scope := exempt.Scope{Node: node, Partition: name}
 			isIneligible := slices.Contains(p.Replicas, node) && !slices.Contains(slices.Concat(p.ELR, p.Adding), node)

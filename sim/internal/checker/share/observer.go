@@ -234,7 +234,7 @@ func (o *Observer) Stepping(m *cluster.Machine, ev broker.Event) {
 		if group == nil || isReminder || o.Ignores != nil && o.Ignores(ev.ClientID) {
 			return
 		}
-		if image := m.Node.Image(); m.Serving() && image.FeatureLevel() >= metadata.LevelQueues {
+		if image := m.Node.Image(); m.Serving() {
 			// ImageChanged reports only groups with overrides. A node whose image has none applies the defaults.
 			o.Configured(*group, o.settings(image, *group))
 		}

@@ -27,9 +27,7 @@ type Workload struct {
 	// Observe is called before each result is recorded. If faults may have destroyed records of the registry, that is
 	// the last chance to check the history without results that show the loss.
 	Observe func()
-	// MayLackLevel says that the cluster starts below the registry's feature level.
-	MayLackLevel bool
-	Count        func(event string)
+	Count   func(event string)
 
 	// The ids and versions that any client has seen. Operations are drawn near them, so that most find something.
 	highestID   int32
@@ -89,7 +87,7 @@ func (c *Client) Do(op schemas.Operation) (schemas.Result, error) {
 		return result, nil
 	case errors.Is(err, registry.ErrOutcomeUnknown): // the call stays open in the history
 		w.Count("outcome unknown")
-	case errors.Is(err, registry.ErrUnavailable), errors.Is(err, registry.ErrFeatureLevel) && w.MayLackLevel:
+	case errors.Is(err, registry.ErrUnavailable):
 		w.History.Discard(call)
 		w.Count("unavailable")
 	case code != 0:

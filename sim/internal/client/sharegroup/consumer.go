@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/storage"
@@ -78,9 +77,7 @@ func (c *consumer) restart() {
 // its offsets can be reset, the consumer stays out of it but keeps fetching, which needs no membership.
 func (c *consumer) takeTurn() {
 	image := c.Image()
-	// Share groups need LevelQueues. Below it the consumer skips the configuration, keeps trying to join, and is
-	// rejected.
-	needsConfigs := image.FeatureLevel() >= metadata.LevelQueues && len(image.GroupConfigs(c.group.ID)) == 0
+	needsConfigs := len(image.GroupConfigs(c.group.ID)) == 0
 	switch {
 	case needsConfigs:
 		c.Attempt("configure the share group", c.group.ConfigureRequest())

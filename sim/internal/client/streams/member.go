@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -218,7 +217,6 @@ func (m *Member) handleError(code int16) {
 	isStatic := m.instance() != ""
 	switch {
 	case code == kafka.CodeNotCoordinator, code == kafka.CodeCoordinatorNotAvailable, code == kafka.CodeCoordinatorLoading:
-	case code == kerr.UnsupportedVersion.Code: // the cluster has not been upgraded yet
 	case code == kafka.CodeUnreleasedInstance && m.epoch == 0 && isStatic: // its predecessor has not expired yet
 	case code == kafka.CodeFencedMemberEpoch && hasJoined: // it has missed responses
 		m.abandonTasks()

@@ -29,6 +29,7 @@ type Node struct {
 	Binary       string
 	HTTP         string   // address of the HTTP server; empty for none
 	Settings     []string // key=value; a later one overrides an earlier one
+	Flags        []string // further flags of pawl serve
 	MaxOpenFiles int      // as in ulimit -n; 0 inherits the test's limit
 
 	t             testing.TB
@@ -142,6 +143,7 @@ func (n *Node) launch() {
 	for _, setting := range n.Settings {
 		args = append(args, "--set", setting)
 	}
+	args = append(args, n.Flags...)
 	if n.MaxOpenFiles > 0 {
 		args = append([]string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, n.MaxOpenFiles), "sh"}, args...)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -18,9 +17,6 @@ const lateRecords = 100
 
 func TestRollingUpgradeWithAwaitedJournals(t *testing.T) {
 	release, level := buildRelease(t)
-	if level < metadata.LevelDelegation {
-		t.Skip("the release has no journal volumes")
-	}
 	current := testcluster.Build(t, ".")
 	awaitsNoJournal := strings.HasPrefix(os.Getenv("RELEASE_COMMIT"), "1ac2d32e")
 	t.Run("rollback", func(t *testing.T) {

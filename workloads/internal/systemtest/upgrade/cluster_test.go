@@ -13,12 +13,18 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
+// withoutLogins is the last level without users and ACLs.
+const withoutLogins = 4
+
 // cluster is a test cluster that a release bootstrapped. It uses the features of that release.
 type cluster struct {
 	*testcluster.Cluster
 	t         *testing.T
 	level     metadata.FeatureLevel // the newest that the release supports
-	saslAddrs []string              // by node; empty below LevelOperations
+	saslAddrs []string              // by node; empty if the release has no logins
+
+	isMigrated bool // the release is below the floor
+	isHeld     bool // the migration must suspend cleanup
 }
 
 // newCluster configures a cluster whose client and peer addresses come from address.
@@ -54,16 +60,17 @@ func newCluster(t *testing.T, binary string, size int, level metadata.FeatureLev
 	return c
 }
 
-func (c *cluster) hasCleanup() bool      { return c.level >= metadata.LevelCleanup }
-func (c *cluster) hasTransactions() bool { return c.level >= metadata.LevelTransactions }
-func (c *cluster) hasSecurity() bool     { return c.level >= metadata.LevelOperations }
+func (c *cluster) hasCleanup() bool      { return c.level >= 2 }
+func (c *cluster) hasTransactions() bool { return c.level >= 3 }
+func (c *cluster) hasSecurity() bool     { return c.level > withoutLogins }
 
-// upgradePending is false until the first level after the release is added.
-func (c *cluster) upgradePending() bool { return c.level < metadata.NewestLevel }
-
-// upgrade raises the feature level and waits until every node reports the newest.
+// upgrade ends a migration, raises the feature level and waits until every node reports the newest.
 func (c *cluster) upgrade() {
 	c.t.Helper()
+	c.endHold()
+	for _, n := range c.Nodes {
+		n.Flags = nil
+	}
 	c.t.Log(c.MustRun("cluster", "upgrade"))
 	testcluster.Await(c.t, func() error {
 		for _, n := range c.Nodes {
@@ -89,7 +96,7 @@ func finalizedLevel(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) (
 			return metadata.FeatureLevel(f.MaxVersionLevel), nil
 		}
 	}
-	return metadata.LevelBase, nil
+	return 1, nil
 }
 
 // fixtureAddresses returns the same sequence of addresses for a fixture in every run,

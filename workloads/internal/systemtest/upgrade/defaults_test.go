@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -17,7 +16,6 @@ import (
 //   - "aside" has two records. Node 3 has set a third aside, which the leader after it lacked.
 //   - The cluster has a topic policy and a quota by IP address, and node 2 has cordoned a directory.
 func newDefaultsCluster(t *testing.T, binary, root, name string) *cluster {
-	const withoutLogins = metadata.LevelAvailability
 	settings := append([]string{"pawl.recovery.wait.ms=1000"}, fixtureSettings...)
 	c := newCluster(t, binary, 3, withoutLogins, fixtureAddresses(t, name+"-defaults"), settings...)
 	for _, n := range c.Nodes {
@@ -37,6 +35,7 @@ func TestReleasedClusterDefaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newDefaultsCluster(t, binary, unzip(t, archive), name)
+			c.prepareArchive(name)
 			c.Start()
 			c.checkDefaults()
 			c.upgrade()

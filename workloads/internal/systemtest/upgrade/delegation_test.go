@@ -25,7 +25,7 @@ func newDelegationCluster(t *testing.T, binary, root, name string) *cluster {
 	settings := append([]string{
 		"delegation.token.secret.key=fixture", "delegation.token.expiry.time.ms=" + century, "delegation.token.max.lifetime.ms=" + century,
 	}, fixtureSettings...)
-	c := newCluster(t, binary, 1, metadata.LevelDelegation, fixtureAddresses(t, name+"-delegation"), settings...)
+	c := newCluster(t, binary, 1, metadata.FloorLevel, fixtureAddresses(t, name+"-delegation"), settings...)
 	c.Nodes[0].Dir, c.Nodes[0].JournalDir = filepath.Join(root, "node1"), filepath.Join(root, "journals")
 	return c
 }
@@ -42,6 +42,7 @@ func TestReleasedTokensAndJournalVolume(t *testing.T) {
 			t.Parallel()
 			root := unzip(t, archive)
 			c := newDelegationCluster(t, binary, root, name)
+			c.prepareArchive(name)
 			c.Start()
 			c.checkDelegation(root)
 			c.upgrade()

@@ -9,7 +9,7 @@
 // Those in testdata/defaults have a retained default, records that were set aside, a policy, an IP quota and a cordon.
 // Those in testdata/delegation have a journal volume, a delegation token, a setting of a listener and the backoff of a share group.
 //
-// `make upgrade` builds each release from the git history, starts a cluster of that
-// release, and upgrades it node by node under load. CI does that with the latest release.
+// `make upgrade` builds releases from the git history, and starts a cluster of each. It upgrades that of the latest
+// release node by node under load, which CI does too, and stops and migrates the others.
 // It also runs testdata/routine_jobs.txt with the release and with this source, and compares the results.
 package upgrade

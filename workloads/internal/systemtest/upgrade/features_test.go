@@ -45,7 +45,6 @@ func newFeatureCluster(t *testing.T, binary, root string, address func() string)
 		"group.streams.max.session.timeout.ms=1800000", "group.streams.session.timeout.ms=1800000",
 		"group.streams.initial.rebalance.delay.ms=0", "share.coordinator.state.topic.num.partitions=1",
 	}, fixtureSettings...)
-	const withoutLogins = metadata.LevelAvailability // the other fixtures have users and ACLs
 	c := &featureCluster{newCluster(t, binary, 3, withoutLogins, address, settings...), root, testcluster.FreeAddress(t)}
 	for _, n := range c.Nodes {
 		n.Dir = filepath.Join(root, fmt.Sprint("node", n.ID))
@@ -81,6 +80,7 @@ func TestReleasedFeatures(t *testing.T) {
 			for _, n := range c.Nodes {
 				c.MustRun("check", "--data-dir", n.DataDirs())
 			}
+			c.prepareArchive(name)
 			c.Start()
 			c.AwaitInSync()
 			c.checkRecords()

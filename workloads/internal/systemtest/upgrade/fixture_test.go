@@ -98,7 +98,7 @@ func TestReleasedDataDirectories(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(archive), ".zip")
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			upgradeFixture(unpack(t, binary, name))
+			upgradeFixture(t, binary, name)
 		})
 	}
 }
@@ -124,8 +124,8 @@ func unzip(t *testing.T, archive string) (dir string) {
 	return dir
 }
 
-func upgradeFixture(c *cluster, m manifest) {
-	t := c.t
+func upgradeFixture(t *testing.T, binary, name string) {
+	c, m := unpack(t, binary, name)
 	batches := fixtureBatches // in "idempotent"
 	startAndCheck := func() {
 		t.Helper()
@@ -148,22 +148,20 @@ func upgradeFixture(c *cluster, m manifest) {
 	for _, n := range c.Nodes {
 		c.MustRun("check", "--data-dir", n.Dir)
 	}
+	c.prepareArchive(name)
 	startAndCheck()
 	c.checkTransactionalIDs(m.Transactions)
-	if c.upgradePending() {
+	if !c.isMigrated {
 		c.AwaitOutput("upgrade pending", "cluster", "health")
+	} else if c.isHeld { // the hold outlasts a crash
+		c.killAll()
+		startAndCheck()
 	}
-	offsetRecords := len(c.Read("__consumer_offsets")[0].Records)
 	must(t, c.observe().diff(m.State))
 
 	c.upgrade()
 	m.State.cleanUp()
-	testcluster.Await(t, func() error {
-		if n := len(c.Read("__consumer_offsets")[0].Records); n >= offsetRecords && !c.hasCleanup() {
-			return fmt.Errorf("__consumer_offsets still has %d records", n)
-		}
-		return c.observe().diff(m.State)
-	})
+	testcluster.Await(t, func() error { return c.observe().diff(m.State) })
 
 	c.killAll()
 	startAndCheck()

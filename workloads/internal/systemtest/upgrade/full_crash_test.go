@@ -8,17 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
 // Release 0.7.0 leaves most such clusters with diverged replicas, which the advice of health must bring back.
 func TestRollingUpgradeAfterAFullCrash(t *testing.T) {
 	release, level := buildRelease(t)
-	var settings []string
-	if level >= metadata.LevelRecovery {
-		settings = append(settings, "pawl.recovery.wait.ms=3000")
-	}
+	settings := []string{"pawl.recovery.wait.ms=3000"}
 	current := testcluster.Build(t, ".")
 	c := testcluster.New(t, current, 3, settings...)
 	for _, n := range c.Nodes {

@@ -19,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -34,21 +33,11 @@ func TestWriteFixtures(t *testing.T) {
 		t.Skip("this is the generator that `make fixtures` runs")
 	}
 	release, level := buildRelease(t)
-	if level >= metadata.LevelSchemas {
-		t.Run("features", func(t *testing.T) { writeFeatureFixture(t, release, *fixtures) })
-	}
-	if level >= metadata.LevelLinks {
-		t.Run("standby", func(t *testing.T) { writeStandbyFixture(t, release, *fixtures) })
-	}
-	if level >= metadata.LevelQuorumCommit {
-		t.Run("quorum", func(t *testing.T) { writeQuorumFixture(t, release, *fixtures) })
-	}
-	if level >= metadata.LevelClusterDefaults {
-		t.Run("defaults", func(t *testing.T) { writeDefaultsFixture(t, release, *fixtures) })
-	}
-	if level >= metadata.LevelDelegation {
-		t.Run("delegation", func(t *testing.T) { writeDelegationFixture(t, release, *fixtures) })
-	}
+	t.Run("features", func(t *testing.T) { writeFeatureFixture(t, release, *fixtures) })
+	t.Run("standby", func(t *testing.T) { writeStandbyFixture(t, release, *fixtures) })
+	t.Run("quorum", func(t *testing.T) { writeQuorumFixture(t, release, *fixtures) })
+	t.Run("defaults", func(t *testing.T) { writeDefaultsFixture(t, release, *fixtures) })
+	t.Run("delegation", func(t *testing.T) { writeDelegationFixture(t, release, *fixtures) })
 	// The features fixture has a stopped node of a cluster, and the standby fixture a killed single node.
 	for _, f := range []struct {
 		nodes  int

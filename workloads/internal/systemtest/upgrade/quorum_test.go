@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -19,7 +18,6 @@ import (
 func newQuorumCluster(t *testing.T, binary, root, name string) *cluster {
 	store := filepath.Join(root, "store")
 	must(t, os.MkdirAll(store, 0o755))
-	const withoutLogins = metadata.LevelAvailability
 	c := newCluster(t, binary, 3, withoutLogins, fixtureAddresses(t, name+"-quorum"), append([]string{
 		"remote.log.storage.system.enable=true", "pawl.remote.url=file://" + store, "log.retention.ms=-1",
 		"remote.log.manager.task.interval.ms=100", "follower.fetch.last.tiered.offset.enable=true",
@@ -43,6 +41,7 @@ func TestReleasedQuorumCommit(t *testing.T) {
 			t.Parallel()
 			c := newQuorumCluster(t, binary, unzip(t, archive), name)
 			c.checkQuorumFiles()
+			c.prepareArchive(name)
 			c.startWithoutNode1()
 			c.awaitOffsets("quorum", 0, 1, 2, 3)
 			c.Nodes[0].Start()

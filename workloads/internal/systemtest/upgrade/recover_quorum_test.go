@@ -7,7 +7,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
-// A quorum is recovered from one directory of a released version, at that version's feature level.
+// A quorum is recovered from one directory of a released version, and then migrated.
 func TestRecoverQuorumOfReleasedDirectory(t *testing.T) {
 	binary := testcluster.Build(t, ".")
 	for _, name := range []string{"11fe048-3node-killed", "f139664-3node-killed"} {
@@ -17,13 +17,15 @@ func TestRecoverQuorumOfReleasedDirectory(t *testing.T) {
 				must(t, os.RemoveAll(n.Dir))
 			}
 			c.MustRun("recover", "quorum", "--data-dir", c.Nodes[0].Dir, "--yes")
+			expectMigrationAdvice(t, c.Nodes[0])
+			c.Nodes[0].Flags = []string{"--upgrade"}
 			c.Start()
 			c.AwaitInSync("idempotent", "__consumer_offsets")
 			c.checkProducer(m.ProducerID, fixtureBatches)
 			if got := len(c.Read("idempotent")[0].Records); got != fixtureBatches {
 				t.Errorf("%d records, want %d", got, fixtureBatches)
 			}
-			c.AwaitOutput("upgrade pending", "cluster", "health")
+			c.AwaitOutput(releaseHold, "cluster", "health")
 		})
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/traffic"
 )
@@ -56,18 +55,12 @@ func TestRollingUpgrade(t *testing.T) {
 		r.restart(c.Nodes[i], end, current)
 	}
 
-	r.dryRun()
-	if c.upgradePending() {
-		c.AwaitOutput("upgrade pending", "cluster", "health")
-		if !strings.Contains(c.Nodes[2].Log(), "upgrade pending") {
-			t.Error("the log does not report the pending upgrade")
-		}
-		if off := strings.Contains(c.Nodes[2].Log(), "retention and compaction are off"); off == c.hasCleanup() {
-			t.Errorf("at level %d, the log says that cleanup is off: %t", level, off)
-		}
+	c.AwaitOutput("can be raised", "cluster", "upgrade", "--dry-run")
+	c.AwaitOutput("upgrade pending", "cluster", "health")
+	if !strings.Contains(c.Nodes[2].Log(), "upgrade pending") {
+		t.Error("the log does not report the pending upgrade")
 	}
-	r.verify(c.hasCleanup())
-	r.expectQuorumCommitBlocked()
+	r.verify(true)
 
 	c.upgrade()
 	r.awaitCleanup()
@@ -191,36 +184,8 @@ func (r *rollout) verify(cleanup bool) {
 }
 
 func (r *rollout) expectBlocked(by *testcluster.Node) {
-	if !r.c.upgradePending() {
-		return
-	}
 	if out, err := r.c.Run("cluster", "upgrade"); err == nil || !strings.Contains(out, fmt.Sprint("node ", by.ID)) {
 		r.t.Fatalf("node %d runs the release and must block the upgrade: %v\n%s", by.ID, err, out)
-	}
-	if r.c.level < metadata.LevelLinks {
-		if out, err := r.c.Run("link", "list"); err == nil || !strings.Contains(out, "pawl cluster upgrade") {
-			r.t.Errorf("links must wait for the upgrade: %v\n%s", err, out)
-		}
-	}
-}
-
-// expectQuorumCommitBlocked checks that the dynamic setting is rejected, and that node 3 reports its static one.
-func (r *rollout) expectQuorumCommitBlocked() {
-	if r.c.level >= metadata.LevelQuorumCommit {
-		return
-	}
-	for _, command := range []string{"topic config unlimited", "cluster config"} {
-		out, err := r.c.Run(strings.Fields(command + " --set pawl.commit=quorum")...)
-		if err == nil || !strings.Contains(out, fmt.Sprint("pawl.commit needs ", metadata.FeatureName, " ", metadata.LevelQuorumCommit)) {
-			r.t.Errorf("%s must wait for the upgrade: %v\n%s", command, err, out)
-		}
-	}
-	const inactive = "pawl.commit=quorum has no effect"
-	if !strings.Contains(r.c.Nodes[2].Log(), inactive) {
-		r.t.Errorf("the log does not say that %s", inactive)
-	}
-	if r.c.level >= metadata.LevelOperations {
-		r.c.AwaitOutput(inactive, "cluster", "health")
 	}
 }
 
@@ -240,16 +205,6 @@ func (r *rollout) expectQuorumCommit() {
 	})
 }
 
-func (r *rollout) dryRun() {
-	out := r.c.MustRun("cluster", "upgrade", "--dry-run")
-	r.t.Log(out)
-	for _, p := range r.producers {
-		if want := p.Topic.Cleanup != (traffic.Cleanup{}) && !r.c.hasCleanup(); strings.Contains(out, p.Topic.Name) != want {
-			r.t.Errorf("topic %s listed: %t, want %t", p.Topic.Name, !want, want)
-		}
-	}
-}
-
 // awaitCleanup waits until every partition with a cleanup policy has lost records.
 func (r *rollout) awaitCleanup() {
 	testcluster.Await(r.t, func() error {
@@ -267,9 +222,6 @@ func (r *rollout) awaitCleanup() {
 // expectRejected checks that the release exits with an error that matches
 // pattern when it is started on an upgraded directory.
 func (r *rollout) expectRejected(n *testcluster.Node, release, pattern string) {
-	if !r.c.upgradePending() {
-		return
-	}
 	n.Binary = release
 	code := n.RunUntilExit()
 	log := strings.TrimSpace(n.Log())

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
@@ -26,7 +25,6 @@ func newStandbyPair(t *testing.T, binary, root, name string) standbyPair {
 	configure := func(dir string) *cluster {
 		store := filepath.Join(root, dir+"-store")
 		must(t, os.MkdirAll(store, 0o755))
-		const withoutLogins = metadata.LevelAvailability
 		c := newCluster(t, binary, 1, withoutLogins, address, append([]string{
 			"remote.log.storage.system.enable=true", "pawl.remote.url=file://" + store, "log.retention.ms=-1",
 			"remote.log.manager.task.interval.ms=100", "pawl.remote.sweep.interval.ms=500",
@@ -91,6 +89,7 @@ func TestReleasedStandby(t *testing.T) {
 			p.source.awaitOffsets("tiered", 0, 1, 2, 3)
 
 			p.standby.MustRun("check", "--data-dir", p.standby.Nodes[0].Dir)
+			p.standby.prepareArchive(name)
 			p.standby.Start()
 			p.checkLink()
 			p.checkTrash()

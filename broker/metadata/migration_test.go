@@ -1,0 +1,72 @@
+package metadata
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func mustApply(t *testing.T, image Image, records ...Record) Image {
+	t.Helper()
+	image, _, err := Apply(image, image.Offset()+1, records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+// oldImage has a topic with one partition, at a level below the floor.
+func oldImage(t *testing.T, level FeatureLevel, brokers NodeID, topic string) Image {
+	var records []Record
+	if level > 1 {
+		records = append(records, &SetFeatureLevel{level})
+	}
+	for node := range brokers {
+		records = append(records, &RegisterBroker{Node: node, Epoch: BrokerEpoch(node)})
+	}
+	records = append(records, &AddTopic{ID: TopicID{1}, Name: topic}, &Partition{Topic: TopicID{1}, Replicas: []NodeID{0}, Leader: NoNode})
+	return mustApply(t, Image{}, records...)
+}
+
+func TestMigrationHoldsCleanupOnlyIfItCouldDeleteMore(t *testing.T) {
+	for _, c := range []struct {
+		level    FeatureLevel
+		brokers  NodeID
+		wantHeld bool
+	}{{1, 1, true}, {2, 1, false}, {16, 1, false}, {16, 2, true}, {17, 2, false}} {
+		image := oldImage(t, c.level, c.brokers, "t")
+		image = mustApply(t, image, image.Migration()...)
+		topic, _ := image.Topic("t")
+		config := topic.Config(BrokerConfig{}.WithDynamic(image, 0))
+		if keepsAll := config.RetentionMillis < 0; keepsAll != c.wantHeld || config.CompactionHeld != c.wantHeld {
+			t.Errorf("%+v: retention.ms=%d, compaction held: %t", c, config.RetentionMillis, config.CompactionHeld)
+		}
+	}
+	if records := (Image{}).Migration(); len(records) > 0 {
+		t.Errorf("a new cluster gets %v", records)
+	}
+}
+
+func TestMigrationRenamesOnlyAUsersTopic(t *testing.T) {
+	for name, reservedFrom := range map[string]FeatureLevel{ShareGroupState: 10, Schemas: 12} {
+		if records := oldImage(t, reservedFrom, 1, name).Migration(); len(records) > 0 {
+			t.Errorf("the coordinator's %s gets %v", name, records)
+		}
+		denial := ACL{
+			ResourcePattern{kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, name},
+			"User:bob", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeDeny,
+		}
+		image := mustApply(t, oldImage(t, reservedFrom-1, 1, name), &ACLChange{ACL: denial}, &AddTopic{ID: TopicID{2}, Name: name + "-user"})
+		image = mustApply(t, image, image.Migration()...)
+		denial.Name = name + "-user-user"
+		if topic, _ := image.TopicByID(TopicID{1}); topic.Name != denial.Name || topic.Partitions != 1 {
+			t.Errorf("%s has become %+v", name, topic)
+		}
+		if !image.ACLs().Contains(denial) {
+			t.Errorf("%s has lost its ACL", name)
+		}
+		if restored := mustApply(t, Image{}, image.Records()...); restored.Hash() != image.Hash() {
+			t.Errorf("the snapshot differs after renaming %s", name)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package script
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/driver"
+
+	"github.com/pawlbroker/pawl/broker"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// deployment is how all nodes start. A release below the floor is this build with a lower level in its metadata.
+type deployment struct {
+	cluster.NopObserver
+	maxLevel metadata.FeatureLevel
+	upgrade  bool
+}
+
+func (d *deployment) Starting(_ *cluster.Machine, cfg *broker.Config) {
+	cfg.MaxLevel, cfg.BootstrapLevel, cfg.Upgrade = d.maxLevel, 0, d.upgrade
+}
+
+// migrateOldCluster stops a cluster that is below the floor, and starts it with this release after its records and
+// offsets have outlived their retention. Power may fail during the migration, and one node may stay down.
+func migrateOldCluster(e *env) {
+	const (
+		retention = 20 * time.Second
+		downtime  = 70 * time.Second // also exceeds the retention of offsets
+	)
+	e.level = pick[metadata.FeatureLevel](e.rng, 1, 1, 16, 17, metadata.FloorLevel-1)
+	nodes := pick[int64](e.rng, 1, 3, 3)
+	mustHold := e.level == 1 || e.level < 17 && nodes > 1
+	d := &deployment{maxLevel: e.level}
+	e.observers = append(e.observers, d)
+	e.boot(nodes, nodes, cluster.Setting("log.retention.check.interval.ms", 100), cluster.Setting("pawl.recovery.wait.ms", 2000),
+		cluster.Setting("offsets.topic.num.partitions", 1),
+		cluster.Setting("offsets.retention.minutes", 1), cluster.Setting("offsets.retention.check.interval.ms", 500))
+	e.CleanupTopics[topic] = true
+	e.create(topic, 1, e.NodeIDs()...)
+	e.configure(topic, "retention.ms", fmt.Sprint(retention.Milliseconds()))
+	e.produce(acksAll, message{})
+	e.atCoordinator(kafka.OffsetCommitRequest(group, firstPartition, 1, ""))
+	for _, n := range e.NodeIDs() {
+		e.stop(n)
+	}
+	e.RunFor(downtime)
+
+	d.maxLevel, e.AwaitsMigration = metadata.NewestLevel, true
+	isMigrated := func() bool { return e.Check.Newest().StoredLevel() == metadata.NewestLevel }
+	running := e.NodeIDs()
+	if nodes > 1 {
+		e.start(running...)
+		e.never(3*time.Second, "the cluster is migrated without --upgrade", isMigrated)
+		e.kill(running...)
+		d.upgrade, running = true, running[:pick(e.rng, 2, 3)]
+	}
+	e.AwaitsMigration = false
+	for range e.rng.IntN(3) {
+		e.start(running...)
+		e.RunUntil(3*time.Second, func() bool { return e.Controller() != nil })
+		e.RunFor(kernel.Between(e.rng, 0, 2*time.Millisecond))
+		e.powerOff(running...)
+	}
+	e.start(running...)
+	e.await("the cluster is migrated", isMigrated)
+	e.start(e.NodeIDs()...)
+	e.settle()
+
+	logStart := func() record.Offset { return e.replica(e.partition().Leader).LogStart }
+	if mustHold {
+		e.never(2*time.Second, "the migration has deleted a record", func() bool { return !e.isLeaderless() && logStart() > 0 })
+		e.requireEqual("the offset after the migration", e.fetchOffset(), 1)
+		e.configure(allBrokers, metadata.HoldConfig, "")
+	}
+	e.await("the record expires", func() bool { return !e.isLeaderless() && logStart() > 0 })
+	e.RunFor(time.Second)
+	e.requireEqual("the offset after its retention", e.fetchOffset(), -1)
+}
+
+// atCoordinator repeats a request to the group's coordinator until it succeeds.
+func (e *env) atCoordinator(req kmsg.Request) (resp kmsg.Response) {
+	e.retry(&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}})
+	e.settle()
+	err := driver.Retry{For: waitLimit, Pause: commitTime}.Do(driver.Stepping(e.Cluster), func() error {
+		p, _ := cluster.FindPartition(e.Check.Newest(), history.Partition{Topic: metadata.ConsumerOffsets})
+		resp = e.send(e.connect(), p.Leader, req)()
+		return kerr.ErrorForCode(kafka.ErrorCode(resp))
+	})
+	e.require(err == nil, "%s keeps failing", kmsg.NameForKey(req.Key()))
+	return resp
+}
+
+func (e *env) fetchOffset() int64 {
+	offset, _, _, _ := kafka.DecodeOffsetFetch(e.atCoordinator(kafka.OffsetFetchRequest(group, firstPartition)).(*kmsg.OffsetFetchResponse))
+	return offset
+}
