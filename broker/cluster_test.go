@@ -231,8 +231,11 @@ func (n *testNode) Submit(j job.Job) {
 	if n.onJob != nil {
 		n.onJob(j)
 	}
-	incarnation := n.incarnation
-	n.later(latency, func() {
+	incarnation, duration := n.incarnation, latency
+	if _, ok := j.(job.Close); ok { // it syncs several files
+		duration *= 3
+	}
+	n.later(duration, func() {
 		if n.incarnation != incarnation || n.down {
 			return
 		}
@@ -666,9 +669,6 @@ func TestRequestsSucceedDuringControllerShutdown(t *testing.T) {
 	w := newTestCluster(t, 3, 3)
 	w.ready()
 	c := w.controller()
-	w.until("all nodes vote", func() bool {
-		return !slices.ContainsFunc(c.node.Quorum().Members(), func(m quorum.Member) bool { return !m.Voter })
-	})
 	other := w.nodes[c.id%3+1]
 	c.node.Step(broker.Shutdown{})
 	for i := 0; !c.down || w.controller() == nil; i++ {

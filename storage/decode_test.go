@@ -161,6 +161,7 @@ func TestOlderCheckpoints(t *testing.T) {
 	s.logs[id] = &Log{state: v, snapshotEnd: 5, rare: &rareLogState{startSnapshot: encodedSnapshot([]byte("before"))}}
 	head := encodeCheckpointHeader(100, 1, 0, 1)
 	three := s.logs[id].appendTo(slices.Clone(head))
+	binary.BigEndian.PutUint32(three, 3)
 	c, err := s.decodeCheckpoint(three)
 	if err != nil || string(c.logs[0].startSnapshot().bytes()) != "before" {
 		t.Fatal(c, err)

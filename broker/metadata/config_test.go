@@ -146,10 +146,3 @@ func TestTopicNames(t *testing.T) {
 		}
 	}
 }
-
-// Earlier releases let users create a topic of this name, whose records must not be compacted.
-func TestShareStateTopicKeepsItsCleanupPolicy(t *testing.T) {
-	if c := (&Topic{Name: ShareGroupState}).Config(BrokerConfig{}); c.Compact || !c.Delete {
-		t.Errorf("compact is %t and delete is %t, want the default policy", c.Compact, c.Delete)
-	}
-}

@@ -102,6 +102,7 @@ func TestReleasedDefaultsKeepTheirAgreement(t *testing.T) {
 		{"num.partitions", "", "", shared},
 		{"offsets.retention.minutes", "", ControllerRole, sharedRetained},
 		{"pawl.commit", "pawl.commit", ControllerRole, shared},
+		{"pawl.dead.letters.enable", "", ControllerRole, shared},
 		{"pawl.flush", "pawl.flush", ControllerRole, shared},
 		{"pawl.topic.policy.max.partitions", "", "", shared},
 		{"pawl.topic.policy.min.insync.replicas", "", "", shared},

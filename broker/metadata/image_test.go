@@ -105,7 +105,11 @@ func (s *imageMachine) ConfigureBroker(t *rapid.T) {
 	if s.set[key] = c.Value; c.Unset {
 		delete(s.set, key)
 	}
-	if d := s.apply(t, c); !slices.Equal(d.BrokerConfigs, []NodeID{n}) {
+	want := []NodeID{n}
+	if s.m.defaults == nil { // the first such record resolves the cluster's defaults
+		want = slices.Compact([]NodeID{ControllerStaticConfig, n})
+	}
+	if d := s.apply(t, c); !slices.Equal(d.BrokerConfigs, want) {
 		t.Fatalf("delta %+v", d)
 	}
 }

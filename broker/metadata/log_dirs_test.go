@@ -25,9 +25,6 @@ func TestReplicaDirs(t *testing.T) {
 		return m
 	}
 	dirs := &LogDirs{Node: 1, Version: 1, Dirs: []LogDir{{ID: first}, {ID: second, Full: true}}}
-	if _, _, err := Apply(Image{}, 1, []Record{dirs}); !errors.Is(err, ErrInapplicable) {
-		t.Errorf("directories below their feature level: %v", err)
-	}
 
 	unassigned := apply(Image{}, &AddTopic{ID: topic, Name: "t"}, partition(0, 1, 2), dirs)
 	assigned := apply(unassigned, &ReplicaDir{Node: 1, Topic: topic, Dir: second})

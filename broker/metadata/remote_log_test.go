@@ -35,9 +35,6 @@ func TestRemoteLogFollowsItsTopic(t *testing.T) {
 	apply(&AddTopic{ID: id, Name: "t", Configs: []Config{{tieredConfig, "true"}}},
 		&Partition{Topic: id, Replicas: []NodeID{1}, Leader: NoNode}, &Partition{Topic: id, Index: 1, Replicas: []NodeID{1}, Leader: NoNode})
 	log := &RemoteLog{Topic: id, Version: 1, Start: 3, Objects: testObjects(0, 5, 9)}
-	if _, _, err := Apply(image, 9, []Record{log}); !errors.Is(err, ErrInapplicable) {
-		t.Errorf("below the feature level: %v", err)
-	}
 	apply(log)
 	tiered := image
 

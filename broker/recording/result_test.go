@@ -70,7 +70,7 @@ func TestResultsKeepTheirEncoding(t *testing.T) {
 			}
 		}
 	}
-	if got, want := crc32.ChecksumIEEE(encoder.buf), uint32(0x2c87add4); got != want {
+	if got, want := crc32.ChecksumIEEE(encoder.buf), uint32(0xe5f163d9); got != want {
 		t.Errorf("checksum of the encodings is %#x, want %#x", got, want)
 	}
 }

@@ -105,6 +105,8 @@ func TestBrokersMustAgreeOnTheTopicID(t *testing.T) {
 	h.apply(&metadata.RemoveTopic{ID: dataTopic}, &metadata.AddTopic{ID: recreated, Name: "t"}, h.leader(recreated, 0, 2))
 	var got [2]partitionResults
 	h.request(add, func(r kmsg.Response) { got[0] = verifyResults(r, nil) })
+	for h.commit() { // the deletion has completed the transaction
+	}
 	new(MarkerWriter).Write(marker.(*kmsg.WriteTxnMarkersRequest), false, h.image, h.at, func(r kmsg.Response) { got[1] = markerResults(r, nil) })
 	for _, r := range got {
 		if err := r.errorFor(Partition{"t", 0}); !errors.Is(err, metadata.ErrUnknownTopic) {

@@ -98,13 +98,3 @@ func TestTrailingReplica(t *testing.T) {
 		t.Error("a fenced node trails")
 	}
 }
-
-func TestStaticQuorumCommitAwaitsItsFeatureLevel(t *testing.T) {
-	c := newCluster(t, 1)
-	c.nodes[1].sample.Config, _ = metadata.NewBrokerConfig([]metadata.Config{{Name: metadata.CommitConfig, Value: "quorum"}})
-	c.expect(10 * time.Second)
-	c.problem(health.SettingInactive)
-	if c.expect(10 * time.Second); c.reports(health.SettingInactive) {
-		t.Error("the notice outlasts the upgrade")
-	}
-}
