@@ -74,7 +74,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.conns = e.connect()
 	e.Boot()
 	e.await("the cluster forms", func() bool {
-		return e.image().StoredLevel() == e.level && len(e.Controller().Voters()) == int(e.config.Voters)
+		return e.Controller() != nil && e.image().StoredLevel() == e.level && len(e.Controller().Voters()) == int(e.config.Voters)
 	})
 	e.settle()
 }

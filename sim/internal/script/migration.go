@@ -29,19 +29,16 @@ func (d *deployment) Starting(_ *cluster.Machine, cfg *broker.Config) {
 	cfg.MaxLevel, cfg.BootstrapLevel, cfg.Upgrade = d.maxLevel, 0, d.upgrade
 }
 
-// migrateOldCluster stops a cluster that is below the floor, and starts it with this release after its records and
-// offsets have outlived their retention. Power may fail during the migration, and one node may stay down.
+// migrateOldCluster stops a cluster that is below the floor, starts it with this release, and lets a record and an offset
+// outlive their retention. Power may fail during the migration, and one node may stay down.
 func migrateOldCluster(e *env) {
-	const (
-		retention = 20 * time.Second
-		downtime  = 70 * time.Second // also exceeds the retention of offsets
-	)
+	const retention = time.Minute
 	e.level = pick[metadata.FeatureLevel](e.rng, 1, 1, 16, 17, metadata.FloorLevel-1)
 	nodes := pick[int64](e.rng, 1, 3, 3)
 	mustHold := e.level == 1 || e.level < 17 && nodes > 1
 	d := &deployment{maxLevel: e.level}
 	e.observers = append(e.observers, d)
-	e.boot(nodes, nodes, cluster.Setting("log.retention.check.interval.ms", 100), cluster.Setting("pawl.recovery.wait.ms", 2000),
+	e.boot(nodes, nodes, cluster.Setting("log.retention.check.interval.ms", 500), cluster.Setting("pawl.recovery.wait.ms", 2000),
 		cluster.Setting("offsets.topic.num.partitions", 1),
 		cluster.Setting("offsets.retention.minutes", 1), cluster.Setting("offsets.retention.check.interval.ms", 500))
 	e.CleanupTopics[topic] = true
@@ -52,7 +49,6 @@ func migrateOldCluster(e *env) {
 	for _, n := range e.NodeIDs() {
 		e.stop(n)
 	}
-	e.RunFor(downtime)
 
 	d.maxLevel, e.AwaitsMigration = metadata.NewestLevel, true
 	isMigrated := func() bool { return e.Check.Newest().StoredLevel() == metadata.NewestLevel }
@@ -76,13 +72,15 @@ func migrateOldCluster(e *env) {
 	e.settle()
 
 	logStart := func() record.Offset { return e.replica(e.partition().Leader).LogStart }
+	e.RunFor(retention + 2*time.Second)
 	if mustHold {
-		e.never(2*time.Second, "the migration has deleted a record", func() bool { return !e.isLeaderless() && logStart() > 0 })
+		e.requireEqual("the log start offset after the migration", logStart(), 0)
 		e.requireEqual("the offset after the migration", e.fetchOffset(), 1)
 		e.configure(allBrokers, metadata.HoldConfig, "")
+		e.RunFor(retention) // that of the offset may begin only now
 	}
-	e.await("the record expires", func() bool { return !e.isLeaderless() && logStart() > 0 })
-	e.RunFor(time.Second)
+	e.RunFor(2 * time.Second)
+	e.requireEqual("the log start offset after the retention", logStart(), 1)
 	e.requireEqual("the offset after its retention", e.fetchOffset(), -1)
 }
 
