@@ -96,9 +96,10 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 			cfg.Role = metadata.ControllerRole
 		}
 		cfg.Membership.JumpProbation = jumpProbation // how long a node distrusts its wall clock after a jump
-		settings = append(settings,
+		settings = slices.Insert(settings, 0,        // a script may override these
 			Setting("offsets.retention.check.interval.ms", run.ExpiryMillis),
-			Setting("offsets.retention.minutes", int64(c.OffsetsRetention()/time.Minute)),
+			Setting("offsets.retention.minutes", int64(c.OffsetsRetention()/time.Minute)))
+		settings = append(settings,
 			Setting("offsets.topic.replication.factor", run.Replication),
 			Setting("broker.session.timeout.ms", run.SessionMillis),
 			Setting("leader.imbalance.check.interval.seconds", run.RebalanceSeconds))

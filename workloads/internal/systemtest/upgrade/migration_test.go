@@ -79,7 +79,7 @@ func (c *cluster) endHold() {
 	if c.isHeld {
 		c.AwaitOutput("pawl "+releaseHold, "cluster", "health")
 		c.AwaitOutput("retention and compaction delete the records", strings.Fields(releaseHold+" --dry-run")...)
-		c.MustRun(strings.Fields(releaseHold + " --yes")...)
+		c.MustRun(strings.Fields(releaseHold)...)
 		c.isHeld = false
 	} else if settings := c.MustRun("cluster", "config"); strings.Contains(settings, metadata.HoldConfig) {
 		c.t.Errorf("cleanup is suspended needlessly:\n%s", settings)

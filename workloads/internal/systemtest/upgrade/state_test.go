@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
 
@@ -79,7 +80,7 @@ func (s state) addTopics(ctx context.Context, c *testcluster.Cluster, admin *kad
 	for _, resource := range append(topics, brokers...) {
 		err = cmp.Or(err, resource.Err)
 		for _, config := range resource.Configs {
-			if config.Source != kmsg.ConfigSourceDefaultConfig && config.Source != kmsg.ConfigSourceStaticBrokerConfig {
+			if config.Source != kmsg.ConfigSourceDefaultConfig && config.Source != kmsg.ConfigSourceStaticBrokerConfig && config.Key != metadata.HoldConfig {
 				s.add("configs", "%s %s=%s", resource.Name, config.Key, config.MaybeValue())
 			}
 		}
