@@ -26,7 +26,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		}
 	}
 	switch s.d.Cmd {
-	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [cluster=x] [port=1] [rack=r] [level=2] [damaged=topic/0]...
+	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [cluster=x] [port=1] [rack=r] [level=22] [damaged=topic/0]...
 		each(s.start)
 	case "heartbeat": // one broker a line: node [epoch=1] [offset=1] [fence] [stop] [full] [damaged=topic/0]...; caught up if nothing is said
 		each(s.heartbeat)
@@ -34,7 +34,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		records = s.result(s.c.Fence(s.m, nodeList(strings.ReplaceAll(lines[0], " ", "/"))))
 	case "isr": // a leader asks for an ISR: topic index from=1 isr=1/2 [epochs=0/1] [leader-epoch=0] [epoch=0] [broker-epoch=0] [recovering] [behind=1]
 		each(s.askISR)
-	case "update-features": // one request a line: feature level [support=2/1/0, of nodes 1, 2, 3] [type=1] [twice] [validate-only]
+	case "update-features": // one request a line: feature level [support=22/21/0, of nodes 1, 2, 3] [type=1] [twice] [validate-only]
 		each(s.updateFeatures)
 	case "rebalance":
 		res, more := s.c.ElectPreferredLeaders(s.m)
@@ -46,7 +46,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		records = s.result(s.c.ElectLeaderless(s.m))
 	case "adopt":
 		records = s.result(s.c.PublishMinISR(s.m))
-	case "finish": // all reassignments that wait
+	case "finish": // all reassignments that wait for a verification or a lease
 		var waiting []*metadata.Partition
 		for p := range s.m.Reassigning() {
 			waiting = append(waiting, p)

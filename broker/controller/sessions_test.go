@@ -275,7 +275,11 @@ func TestDueDecidesInOrder(t *testing.T) {
 	step := func(at int, want ...string) {
 		t.Helper()
 		for n := range 4 {
-			s.ObserveRequest(beat(n, n), ms(at))
+			req := beat(n, n)
+			if n == 2 { // it is the verifier of partition 2
+				wire.SetTagBytes(&req.UnknownTags, wire.TagVerified, wire.AppendVerified(nil, wire.VerifiedLog{Topic: id, Index: 2}))
+			}
+			s.ObserveRequest(req, ms(at))
 		}
 		if wake := s.NextWake(); wake > ms(at) {
 			t.Fatalf("wakes at %v and not at %d ms", time.Duration(wake), at)

@@ -22,6 +22,7 @@ func TestStories(t *testing.T) {
 		var m metadata.Image
 		cfg := DefaultConfig()
 		var ids ProducerIDs
+		partial := partialCopies{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var b strings.Builder
 			version := 7
@@ -117,6 +118,7 @@ func TestStories(t *testing.T) {
 				fmt.Fprintf(&b, "id=%d epoch=%d error=%d\n", r.ProducerID, r.ProducerEpoch, r.ErrorCode)
 			default:
 				s := adminStory{t: t, c: New(cfg), m: m, rng: rng, d: d, v: -1}
+				s.c.partial = partial
 				if d.HasArg("v") {
 					s.v = int16(version)
 				}

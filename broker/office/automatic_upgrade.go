@@ -1,7 +1,7 @@
 package office
 
 // The active controller raises the feature level once all nodes have supported a higher one for Config.UpgradeDelay. The
-// time is not stored, because an older release could neither read it nor reset it after a rollback. So a new
+// time is not stored, because an older release could not reset it after a rollback. So a new
 // controller begins the wait again.
 
 import (

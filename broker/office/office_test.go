@@ -43,6 +43,7 @@ func register() *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version, req.BrokerID, req.ClusterID = 4, 1, "cluster"
 	req.IncarnationID, req.LogDirs = [16]byte{1}, [][16]byte{{2}}
+	req.Features = []kmsg.BrokerRegistrationRequestFeature{{Name: metadata.FeatureName, MaxSupportedVersion: int16(metadata.NewestLevel)}}
 	for _, name := range []string{"PLAINTEXT", "PEER"} {
 		l := kmsg.NewBrokerRegistrationRequestListener()
 		l.Name, l.Host, l.Port = name, "host", 9092

@@ -35,8 +35,8 @@ type brokerReport struct {
 }
 
 // brokerReports holds what brokers have told this node since it became the active
-// controller. None of it is in the metadata log: older nodes could not read it,
-// and a stopped node may come back with any release.
+// controller. None of it is in the metadata log, since a stopped node may come back
+// with any release.
 type brokerReports struct {
 	byNode          map[metadata.NodeID]brokerReport
 	activeSince     clock.Instant

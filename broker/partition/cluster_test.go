@@ -51,6 +51,7 @@ type member struct {
 	flights   []*job.InFlightCommit
 	progress  []ProgressTo
 	checks    []Check
+	repairs   []RepairTo
 	proposals []ISRProposal
 	rec       *storage.RecoveredLog
 
@@ -140,12 +141,23 @@ func (c *cluster) act(n *member, out *Out) {
 		say("leader check to %d, reply=%t", check.To, check.Req.Reply)
 		n.checks = append(n.checks, check)
 	}
+	for _, r := range out.Repairs {
+		say("repair message to %d, from offset %d", r.To, r.Req.From)
+		n.repairs = append(n.repairs, r)
+	}
 	for _, d := range out.Damaged {
 		say("damaged: partition %d, of epoch %d", d.Index, d.Epoch)
 	}
 	for _, r := range out.Replies {
 		c.reply(n, r)
 	}
+}
+
+// deliver carries a message that has no response to another node.
+func (c *cluster) deliver(from *member, to metadata.NodeID, req kmsg.Request) {
+	var out Out
+	c.nodes[to].table.Handle(wire.Caller{}, &wire.Request{Body: req, Peer: from.id}, c.at, &out)
+	c.act(c.nodes[to], &out)
 }
 
 // reply carries an answer back.
@@ -384,8 +396,16 @@ func (c *cluster) command(d *datadriven.TestData) {
 		}
 		req.Topics = append(req.Topics, rt)
 		n.table.DeleteRecords(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, c.at, &out)
-	case "upgrade", "deliver-checks":
-		c.confirmCommand(n, d)
+	case "deliver-checks":
+		for _, check := range n.checks {
+			c.deliver(n, check.To, check.Req)
+		}
+		n.checks = nil
+	case "deliver-repairs":
+		for _, r := range n.repairs {
+			c.deliver(n, r.To, r.Req)
+		}
+		n.repairs = nil
 	case "lease":
 		n.table.Lease(c.at.Now+clock.Instant(c.num(d, "ms", 0))*1_000_000, c.at, &out)
 	default:
@@ -456,7 +476,17 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 	}
 }
 
-// assign gives the same image to nodes, or to some of them.
+// setImage gives a node an image that has only the partition and its topic.
+func (c *cluster) setImage(n *member, p metadata.Partition, configs ...metadata.Config) {
+	p.Topic = clusterTopic.ID
+	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{&metadata.AddTopic{ID: p.Topic, Name: "t", Configs: configs}, &p})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	n.table.SetImage(image)
+}
+
+// assign gives the same state to nodes, or to some of them. With the argument image, their images have it too.
 func (c *cluster) assign(d *datadriven.TestData) {
 	p := &metadata.Partition{
 		Topic: clusterTopic.ID, Leader: metadata.NodeID(c.num(d, "leader", -1)), LeaderEpoch: record.LeaderEpoch(c.num(d, "epoch", 0)),
@@ -465,6 +495,9 @@ func (c *cluster) assign(d *datadriven.TestData) {
 	}
 	for _, id := range c.ids(d, "nodes", "1,2,3") {
 		n := c.nodes[id]
+		if d.HasArg("image") {
+			c.setImage(n, *p)
+		}
 		var out Out
 		n.table.Assign(Assignment{Topic: clusterTopic, Partition: p, MinISR: int(c.num(d, "min", 2))}, n.rec, c.at, &out)
 		c.act(n, &out)
@@ -509,7 +542,8 @@ func (c *cluster) run(n *member, count int) {
 
 func (c *cluster) done(n *member, results []job.Result) {
 	for _, res := range results {
-		if res.Err != nil && !errors.Is(res.Err, storage.ErrNoSpace) && !errors.Is(res.Err, storage.ErrNotNext) {
+		_, inspects := res.Job.(job.Inspect) // its error is what it has found
+		if res.Err != nil && !inspects && !errors.Is(res.Err, storage.ErrNoSpace) && !errors.Is(res.Err, storage.ErrNotNext) {
 			fmt.Fprintf(&c.sb, "%d: ends: %v\n", n.id, res.Err)
 			return
 		}

@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cockroachdb/datadriven"
-
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
@@ -16,8 +14,20 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// What the disk does not give is given up where another replica is in sync, and
-// nowhere else; nor is a log for another error.
+// raiseFalseAlarms fails as many reads of node 1 as are tolerated. Each starts an inspection, which finds the log intact.
+func (c *cluster) raiseFalseAlarms() {
+	table := c.nodes[1].table
+	for range 3 {
+		table.ReadFailed(clusterLog, syscall.EIO, c.at, &Out{})
+		c.script("pass ms=500\nrun\npass ms=500")
+		if err := table.catalog.Partition(clusterLog).OfflineErr; err != nil {
+			c.t.Fatalf("offline after a false alarm: %v", err)
+		}
+	}
+}
+
+// After the false alarms, what the disk does not give is given up where another replica
+// is in sync, and nowhere else; nor is a log for another error.
 func TestAReadThatFailsIsDamageWhereOthersAreInSync(t *testing.T) {
 	for _, c := range []struct {
 		isr     []metadata.NodeID
@@ -31,18 +41,10 @@ func TestAReadThatFailsIsDamageWhereOthersAreInSync(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.isr, c.err), func(t *testing.T) {
 			cl := newCluster(t)
-			cl.command(&datadriven.TestData{Cmd: "assign", CmdArgs: []datadriven.CmdArg{
-				{Key: "leader", Vals: []string{"1"}}, {Key: "isr", Vals: []string{"1"}}, {Key: "replicas", Vals: []string{"1,2"}},
-			}})
-			m, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-				&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
-				&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2}, ISR: c.isr, Leader: 1},
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			cl.script("assign leader=1 isr=1 replicas=1,2\nproduce acks=1\nrun")
+			cl.setImage(cl.nodes[1], metadata.Partition{Replicas: []metadata.NodeID{1, 2}, ISR: c.isr, Leader: 1})
+			cl.raiseFalseAlarms()
 			table := cl.nodes[1].table
-			table.SetImage(m)
 			var out Out
 			table.ReadFailed(clusterLog, &storage.RegionError{Region: storage.Region{Log: clusterLog}, Err: c.err}, cl.at, &out)
 			if damage := table.catalog.Partition(clusterLog).OfflineErr; c.damaged != errors.Is(damage, c.err) {
@@ -77,8 +79,8 @@ func TestAReadOfWhatIsGoneIsNoFailure(t *testing.T) {
 	}
 }
 
-// A follower whose log cannot be cut, since the disk does not give where, begins anew, as one
-// whose log is damaged. So does one that cannot learn what its producers have left.
+// After the false alarms, a follower whose log cannot be cut, since the disk does not give where, begins
+// anew, as one whose log is damaged. So does one that cannot learn what its producers have left.
 func TestAFollowerThatCannotBeCutIsDamaged(t *testing.T) {
 	const diverge = `
 assign leader=1 isr=1,2
@@ -87,7 +89,6 @@ run
 assign leader=2 epoch=1 state=1 isr=2 nodes=1,2
 produce node=2
 run node=2
-fetch
 `
 	for _, c := range []struct {
 		replay int
@@ -96,18 +97,13 @@ fetch
 		cl := newCluster(t)
 		cl.script(diverge)
 		n := cl.nodes[1]
+		cl.setImage(n, metadata.Partition{Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{c.isr}, Leader: c.isr})
+		cl.raiseFalseAlarms()
+		cl.script("run\nfetch")
 		cut, ok := n.queue[0].(job.Truncate)
 		if !ok {
 			t.Fatalf("it is to %v", n.queue[0])
 		}
-		m, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-			&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
-			&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{c.isr}, Leader: c.isr},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		n.table.SetImage(m)
 		var out Out
 		cut.Replay = c.replay
 		n.table.Done(job.Result{Job: cut, View: n.table.catalog.Partition(clusterLog).View, Err: fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)}, cl.at, &out)
@@ -137,23 +133,13 @@ func TestReadErrorsKeepALogOfflineOnlyIfOthersCanTakeOver(t *testing.T) {
 		n := cl.nodes[1]
 		p := n.table.catalog.Partition(clusterLog)
 		setState := func(s state) {
-			image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
-				&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"},
-				&metadata.Partition{Topic: clusterTopic.ID, Replicas: []metadata.NodeID{1, 2, 3}, ISR: s.isr, Leader: 1, Quorum: s.quorum},
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			n.table.SetImage(image)
+			cl.setImage(n, metadata.Partition{Replicas: []metadata.NodeID{1, 2, 3}, ISR: s.isr, Leader: 1, Quorum: s.quorum})
 		}
 		failRead := func() { n.table.ReadFailed(clusterLog, syscall.EIO, cl.at, &Out{}) }
 		inspect := func() { cl.script("pass ms=500\nrun\npass ms=500") }
 
 		setState(before)
-		for range 3 { // the false alarms that are tolerated
-			failRead()
-			inspect()
-		}
+		cl.raiseFalseAlarms()
 		failRead()
 		if offline := p.OfflineErr != nil; offline != before.replaceable {
 			t.Fatalf("offline after the read errors: %t\n%s", offline, &cl.sb)

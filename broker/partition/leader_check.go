@@ -42,7 +42,7 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 		}
 		req.checkedAt = now
 		for _, p := range req.partitions {
-			if seen[p] || !c.canCheck(p) {
+			if seen[p] || !p.Replica.Leading() {
 				continue
 			}
 			seen[p] = true

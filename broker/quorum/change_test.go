@@ -29,8 +29,18 @@ func (q *failureRecorder) Failed() bool { return false }
 func calmWorld(t testing.TB, p plan) *world {
 	p.reliable, p.idle = true, true
 	w := newWorld(t, 4, p, io.Discard)
-	w.until("it is settled", func() bool { return w.leader() != nil && w.problem() == "" })
+	w.awaitHealthy()
+	w.awaitTermMarker()
 	return w
+}
+
+// awaitTermMarker waits until the leader has committed its term marker, which holds up changes of the members.
+func (w *world) awaitTermMarker() {
+	w.t.Helper()
+	w.until("the term is marked", func() bool {
+		_, due := w.leader().q.reconfig.termMarker(nil)
+		return !due
+	})
 }
 
 // until advances time until a condition holds.
@@ -248,6 +258,7 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 // change has the leader change the members, and waits for the ticket.
 func (w *world) change(do func(q *Quorum, out *Out) (Ticket, error)) {
 	w.t.Helper()
+	w.awaitTermMarker()
 	l := w.leader()
 	var mine Ticket
 	w.call(l, func(q *Quorum, out *Out) {

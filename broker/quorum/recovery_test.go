@@ -83,7 +83,7 @@ func TestVoterThatLostAnEntryWaitsForIt(t *testing.T) {
 		records func([][]byte) [][]byte
 	}{
 		{"last write", wholeCopy},
-		{"before the feature level", func(disk [][]byte) [][]byte { return disk[:2] }},
+		{"only the bootstrap", func(disk [][]byte) [][]byte { return disk[:2] }},
 		{"only the identity", func(disk [][]byte) [][]byte { return disk[:1] }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

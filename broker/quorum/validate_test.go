@@ -17,7 +17,7 @@ func from(a, to *actor, m *raftpb.Message) Message {
 		m.Term = &term
 	}
 	m.From, m.To = &a.q.self.id, &to.q.self.id
-	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, raftMessage: m}
+	return Message{From: a.id, To: to.id, quorum: a.q.self.members.quorum, raftMessage: m, nonce: a.q.self.nonce}
 }
 
 // receive delivers a message, completes the node's saves, and returns what it sends.

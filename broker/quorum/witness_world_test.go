@@ -180,7 +180,7 @@ func runWitnessWorld(t *testing.T, seed uint64) (checks int) {
 		a.driftPercent = clock.Instant(w.rng.IntN(2)*20 - 10)
 	}
 	w.awaitHealthy()
-	for _, data := range []string{"first", "second"} { // the second makes the commit of levelIndex durable
+	for _, data := range []string{"first", "second"} { // the second makes the commit of the first durable
 		w.commit(data)
 		w.advance(2 * time.Second)
 	}

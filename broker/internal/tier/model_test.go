@@ -245,7 +245,7 @@ func (h *harness) read(offset record.Offset) record.Batch {
 func (h *harness) checkSettled(start record.Offset) {
 	h.t.Helper()
 	h.store.Faults = simstore.Faults{}
-	h.advance(5 * time.Second)
+	h.advance((leaseIntervals + 5) * time.Second) // a restarted node deletes nothing for one lease
 	remote := h.remote()
 	if remote.Start != start || h.view.Start() > remote.End() || UploadLagBytes(h.view, remote.End()) > 0 {
 		h.t.Fatalf("%v, want it to reach from %d to the active segment of [%d, %d)", remote, start, h.view.Start(), h.view.End())
