@@ -185,7 +185,7 @@ func (cs *checkpointStarter) reclaimWithoutCheckpoint(finished []*reusedFile) (e
 }
 
 // CheckpointBytes returns the size of the last checkpoint that was begun. That includes the output of
-// Snapshot.Encode only after FinishCheckpoint. It may run concurrently with any other method.
+// Snapshot.EncodeParts only after FinishCheckpoint. It may run concurrently with any other method.
 func (cs *checkpointStarter) CheckpointBytes() int64 {
 	cs.queue.mu.Lock()
 	defer cs.queue.mu.Unlock()

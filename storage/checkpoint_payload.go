@@ -36,7 +36,7 @@ func snapshotOfParts(parts []Part) *lazySnapshot {
 
 // lazy returns a snapshot that the given checkpoint is the first to save.
 func (s Snapshot) lazy(savedBy checkpointNumber) *lazySnapshot {
-	if s.Data == nil && s.Encode == nil && s.EncodeParts == nil {
+	if s.Data == nil && s.EncodeParts == nil {
 		return nil
 	}
 	return &lazySnapshot{knownBytes: uint32(len(s.Data)), encode: s.parts, savedBy: savedBy}
@@ -84,7 +84,7 @@ func (p *checkpointPayload) endItem(from, pos int, offset int64) int {
 	return pos
 }
 
-// knownBytes returns the size of the payload, without shared parts and the output of any Snapshot.Encode.
+// knownBytes returns the size of the payload, without shared parts and the output of any Snapshot.EncodeParts.
 func (p *checkpointPayload) knownBytes() int64 {
 	const flagBytes, lengthBytes = 1, 4
 	size := int64(len(p.fields))

@@ -10,9 +10,9 @@ import (
 func TestLargeSnapshotIsEncodedOnceAndNotByTheLogWriter(t *testing.T) {
 	m := newManyLogs(t, 10)
 	want, calls := bytes.Repeat([]byte("producers"), 1<<20), 0
-	snapshot := storage.Snapshot{Encode: func() []byte {
+	snapshot := storage.Snapshot{EncodeParts: func() []storage.Part {
 		calls++
-		return want
+		return []storage.Part{{Data: want}}
 	}}
 	if err := m.store.BeginCheckpoint([]storage.Snapshot{snapshot}); err != nil {
 		t.Fatal(err)

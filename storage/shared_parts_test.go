@@ -102,7 +102,7 @@ func TestEachFormOfSnapshotIsSaved(t *testing.T) {
 	large := bytes.Repeat([]byte{'l'}, 1<<20) // too large to be merged with the part before it
 	parts := append(idleSnapshot("parts"), storage.Part{Data: large})
 	for _, s := range []storage.Snapshot{
-		{Data: []byte("data")}, {Encode: func() []byte { return []byte("encoded") }}, {EncodeParts: func() []storage.Part { return parts }},
+		{Data: []byte("data")}, {EncodeParts: func() []storage.Part { return parts }},
 	} {
 		m := newSharingLog(t)
 		m.finish()

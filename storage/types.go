@@ -178,9 +178,7 @@ type BatchInfo struct {
 type Snapshot struct {
 	Log  LogID
 	Data []byte
-	// Encode, unless it is nil, returns the data instead. The store calls it at most once, usually in FinishCheckpoint.
-	Encode func() []byte
-	// EncodeParts, unless it is nil, is like Encode and replaces it.
+	// EncodeParts, unless it is nil, returns the data instead. The store calls it at most once, usually in FinishCheckpoint.
 	EncodeParts func() []Part
 }
 
@@ -188,11 +186,8 @@ type Snapshot struct {
 func (s Snapshot) Bytes() []byte { return joinParts(s.parts()) }
 
 func (s Snapshot) parts() []Part {
-	switch {
-	case s.EncodeParts != nil:
+	if s.EncodeParts != nil {
 		return s.EncodeParts()
-	case s.Encode != nil:
-		return plainParts(s.Encode())
 	}
 	return plainParts(s.Data)
 }

@@ -38,12 +38,9 @@ const (
 
 // Snapshot encodes the state, or returns nil if it is empty. It includes batches that are not committed, so
 // the restored state must be truncated to the log end.
-func (s *State) Snapshot() []byte { return s.AppendSnapshot(nil) }
+func (s *State) Snapshot() []byte { return join(s.SnapshotParts(nil)) }
 
-// AppendSnapshot appends the result of Snapshot to b.
-func (s *State) AppendSnapshot(b []byte) []byte { return join(s.SnapshotParts(b)) }
-
-// SnapshotParts is AppendSnapshot in parts, of which those with idle producers or aborted transactions are shared.
+// SnapshotParts is Snapshot after a prefix, in parts, of which those with idle producers or aborted transactions are shared.
 func (s *State) SnapshotParts(prefix []byte) []storage.Part {
 	return s.encode(prefix, math.MaxInt64, s.Aborted())
 }

@@ -58,7 +58,7 @@ func (c *coder) job(j job.Job) {
 		c.boolean(&j.Early)
 		return
 	case job.RaiseStart:
-		c.snapshot(&storage.Snapshot{Log: j.Log, Data: j.Deleted, Encode: j.EncodeDeleted, EncodeParts: j.EncodeDeletedParts})
+		c.snapshot(&storage.Snapshot{Log: j.Log, Data: j.Deleted, EncodeParts: j.EncodeDeletedParts})
 	case job.Reset:
 		c.text(&j.Snapshot)
 	case job.SaveQuorum:

@@ -110,9 +110,7 @@ type RaiseStart struct {
 	Log     storage.LogID
 	Start   record.Offset
 	Deleted []byte
-	// EncodeDeleted, unless it is nil, returns that snapshot instead when the job runs.
-	EncodeDeleted func() []byte
-	// EncodeDeletedParts, unless it is nil, is like EncodeDeleted and replaces it.
+	// EncodeDeletedParts, unless it is nil, returns that snapshot instead when the job runs.
 	EncodeDeletedParts func() []storage.Part
 }
 
@@ -128,9 +126,8 @@ func (j RaiseStart) raise(e *storage.Edits) int {
 	if j.EncodeDeletedParts != nil {
 		return e.RaiseStartInParts(j.Log, j.Start, j.EncodeDeletedParts())
 	}
-	deleted := storage.Snapshot{Data: j.Deleted, Encode: j.EncodeDeleted}.Bytes()
-	e.RaiseStart(j.Log, j.Start, deleted)
-	return len(deleted)
+	e.RaiseStart(j.Log, j.Start, j.Deleted)
+	return len(j.Deleted)
 }
 
 // Delete deletes a log. The next checkpoint removes its files.
