@@ -79,9 +79,8 @@ func TestEveryScenarioCanBeSelected(t *testing.T) {
 	}
 }
 
-func TestFeaturesAreEnabledAfterAnUpgrade(t *testing.T) {
-	reaches(t, threeNodes+"idempotent=2 upgrade=1 principals=1 demotion_ms=100",
-		"upgrade: {CreateACLs accepted,IncrementalAlterConfigs accepted}", "principals: denied Produce")
+func TestTheLevelRisesUnderLoad(t *testing.T) {
+	reaches(t, threeNodes+"idempotent=2 upgrade=1 principals=1", "upgrade: level raised under load", "principals: denied Produce")
 }
 
 func TestTenantsAreAllowedDeniedAndThrottled(t *testing.T) {

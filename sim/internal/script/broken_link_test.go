@@ -120,6 +120,7 @@ func TestWriteThatDoesNotWaitLeavesADisconnectedFollowerItsTime(t *testing.T) {
 	mustPlay(t, func(e *env) {
 		e.boot(3, 1)
 		e.create(topic, 1, 2, 3, 1)
+		e.produce(acksAll, message{}) // the follower has begun to fetch
 		e.block(2, 3)
 		e.RunFor(20 * time.Second)
 		e.produce(1, message{})

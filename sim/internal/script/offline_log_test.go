@@ -136,6 +136,7 @@ func TestLogThatWasOfflineInAnUnverifiedElectionRejoins(t *testing.T) {
 		e.RunFor(recoveryWait)
 		e.await("the salvaged replica rejoins", func() bool { return e.partition().Leader == 3 && e.inSync(4) })
 		e.require(e.partition().UnverifiedEpoch > 0, "the election was verified")
+		e.settle()
 		e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
 		e.Machine(4).Heal()
 	})

@@ -42,6 +42,7 @@ func TestEveryDynamicSettingIsChanged(t *testing.T) {
 	for _, rule := range []string{"max.partitions", "min.insync.replicas", "min.replication.factor"} {
 		values[SettingKey{kmsg.ConfigResourceTypeBroker, "pawl.topic.policy." + rule}] = []string{"1", "3"}
 	}
+	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.HoldConfig}] = []string{"true"} // set and deleted in migrateOldCluster
 	// The backup workload changes these through pawl backup.
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.LastBackupConfig}] = nil
 	values[SettingKey{kmsg.ConfigResourceTypeBroker, metadata.BackupHistoryConfig}] = nil
