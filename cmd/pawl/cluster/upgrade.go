@@ -32,7 +32,7 @@ type upgradeResult struct {
 
 // upgradeBlocker is a reason why the level cannot be raised.
 type upgradeBlocker struct {
-	Node *int32 `json:"node,omitempty"` // nil if Text is the controller's message
+	Node *int32 `json:"node,omitempty"` // nil if it concerns the whole cluster
 	Text string `json:"text"`
 }
 
@@ -77,12 +77,15 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 		return err
 	}
 	levels := s.featureLevels(ctx, client)
-	r.From = levels.finalized
-	if r.From < metadata.FloorLevel {
-		return belowFloorError(r.From)
-	}
 	// A cluster that is newer than this program keeps its level.
-	r.To = max(r.From, metadata.NewestLevel)
+	r.From, r.To = levels.finalized, max(levels.finalized, metadata.NewestLevel)
+	if r.From == 0 {
+		return fmt.Errorf("no broker reports a %s: the cluster is starting, is not pawl, or runs release 0.1.0", r.Feature)
+	}
+	if r.From < metadata.FloorLevel {
+		r.Blockers = append(r.Blockers, upgradeBlocker{Text: metadata.MigrationError(r.From).Error()})
+		return nil
+	}
 	if r.From == r.To {
 		return nil
 	}
@@ -100,13 +103,6 @@ func (r *upgradeResult) run(ctx context.Context, client *kgo.Client, timeoutMill
 		return nil
 	}
 	return r.updateFeatures(ctx, client, timeoutMillis)
-}
-
-func belowFloorError(level metadata.FeatureLevel) error {
-	if level == 0 {
-		return fmt.Errorf("no broker reports a %s: the cluster is starting, is not pawl, or runs release 0.1.0", metadata.FeatureName)
-	}
-	return metadata.MigrationError(level)
 }
 
 // updateFeatures sends UpdateFeatures (KIP-584). If the controller rejects the level with an explanation,

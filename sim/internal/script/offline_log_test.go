@@ -111,7 +111,7 @@ func TestAcceptedLossEndsTheWaitForAJournal(t *testing.T) {
 		e.start(2)
 		e.await("the replica no longer counts as complete", func() bool { return !slices.Contains(e.partition().ELR, 2) })
 		e.Check.AllowUncleanElection(firstPartition)
-		e.retry(producer.UncleanElection(firstPartition, metadata.NoNode))
+		e.retry(producer.UncleanElection(firstPartition, 3))
 		e.await("the intact replica leads", func() bool { return e.partition().Leader == 3 })
 		e.Machine(2).Heal()
 	})

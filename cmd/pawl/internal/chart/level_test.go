@@ -11,6 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/standalone"
 	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
 )
 
 func TestLevelBelowTheFloorIsRejected(t *testing.T) {
@@ -25,12 +26,12 @@ func TestLevelBelowTheFloorIsRejected(t *testing.T) {
 		<-b.Ready()
 		var out strings.Builder
 		app := cli.New(nil, &out, io.Discard, func(name string) string { return map[string]string{"PAWL_BROKERS": b.Addr()}[name] })
-		root := app.Root()
-		root.AddCommand(&cobra.Command{Use: "check", RunE: func(cmd *cobra.Command, _ []string) error {
-			err = (&step{app: app}).checkLevel(cmd.Context())
-			return nil
-		}})
-		app.Execute(t.Context(), root, []string{"check"})
+		newRoot := func(a *cli.App) *cobra.Command {
+			root := a.Root()
+			root.AddCommand(cluster.Command(a))
+			return root
+		}
+		err = (&step{app: app, newRoot: newRoot}).checkLevel(t.Context())
 		if rejected := err != nil && strings.Contains(err.Error(), metadata.FloorRelease); rejected != wantRejected || out.Len() > 0 {
 			t.Errorf("level %d: %v %s", level, err, &out)
 		}
