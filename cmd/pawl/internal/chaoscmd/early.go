@@ -17,8 +17,12 @@ import (
 
 // This file judges a run before the end of its schedule: between two faults, or after an interrupt.
 
-// minRestartInterval spares a program whose output always seems wrong, because it buffers committed records.
-const minRestartInterval = 30 * time.Second
+const (
+	// minRestartInterval spares a program whose output always seems wrong, because it buffers committed records.
+	minRestartInterval = 30 * time.Second
+	// routineInterval is the least time between inspections while the program's requests show no loss.
+	routineInterval = 20 * time.Second
+)
 
 // errDecided ends the schedule of a run that has found a violation.
 var errDecided = errors.New("the verdict is certain")
@@ -29,17 +33,22 @@ func (o *options) canJudgeEarly() bool {
 }
 
 // endIfViolated inspects the output between two faults, and returns errDecided if the run should end.
-func (r *run) endIfViolated(ctx context.Context) error {
+func (r *run) endIfViolated(ctx context.Context, isBeforeLongFault bool) error {
 	// An inspection postpones the next, so that large topics or a command that hangs do not take over the run.
-	const pausePerRecord, failureFactor = 100 * time.Microsecond, 10
+	const pausePerRecord, costFactor = 100 * time.Microsecond, 10
 	start := time.Now()
 	if !r.canJudgeEarly() || r.isRepetition || start.Before(r.nextInspection) {
 		return nil
 	}
+	skipped, _ := r.work.HasSkipped()
+	if r.work.matchesOutput && !skipped && !isBeforeLongFault && start.Before(r.nextRoutine) {
+		return nil
+	}
 	f, isSuspect, err := r.seemsViolated(ctx)
 	r.nextInspection = time.Now().Add(pausePerRecord * time.Duration(len(f.input)))
+	r.nextRoutine = time.Now().Add(max(routineInterval, costFactor*time.Since(start)))
 	if err != nil { // the last comparison reports an error that lasts
-		r.nextInspection = time.Now().Add(failureFactor * time.Since(start))
+		r.nextInspection = time.Now().Add(costFactor * time.Since(start))
 	}
 	if !isSuspect {
 		return nil

@@ -51,7 +51,8 @@ type run struct {
 	stop      *stop               // or nil
 	unchecked map[string][]string // by reason, the faults after which recovery could not be checked
 
-	nextInspection time.Time
+	nextInspection time.Time // the earliest
+	nextRoutine    time.Time // the earliest inspection without a sign of loss
 	decided        *findings // the violation that has ended the schedule, or nil
 	isCutShort     bool      // the schedule has ended at a violation that the rest of --file may yet repair
 	isRepetition   bool      // an earlier run was cut short and then passed, so this one does not end early
@@ -70,8 +71,8 @@ func runSeed(ctx context.Context, o *options, seed uint64, progress io.Writer, i
 	r.injector = &faults.Injector{Relay: relay.New(), Seed: seed, Logf: r.logf, Outage: o.outage, Services: &faults.ServiceTraffic{},
 		HasInput: func() bool { return !r.inputEnded.Load() }, Dependency: r.dependency(ctx),
 		OneRound: !o.flags.Changed("duration") && len(o.faults) == 0}
-	r.injector.BeforeFault = func() error {
-		if err := r.endIfViolated(ctx); err != nil {
+	r.injector.BeforeFault = func(isLong bool) error {
+		if err := r.endIfViolated(ctx, isLong); err != nil {
 			return err
 		}
 		return r.feeder.abortSome(ctx)

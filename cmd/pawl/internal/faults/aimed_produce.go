@@ -89,12 +89,13 @@ func rejectProduce(j *injection) (string, error) {
 
 // failProduceRetriably reorders the output of a producer that has several requests in flight and is not idempotent. It
 // holds the next Produce of each connection while others queue behind it, and then fails only that one. It does so
-// twice, since the requests behind may have no record with the same key.
+// repeatedly, since the requests behind may have no record with the same key, and more often if the order is at risk.
 func failProduceRetriably(j *injection) (string, error) {
 	const queueTime = 1100 * time.Millisecond // two bursts of the input of pawl chaos
 	var failed atomic.Int64
-	for range 2 {
-		if j.aimAtNewOutput(isProduce) == nil {
+	for strike := range 4 {
+		isAtRisk := j.hasSent(func(r *relay.Request) bool { return isProduce(r) && !r.Producer.Idempotent })
+		if strike >= 2 && !isAtRisk || j.aimAtNewOutput(isProduce) == nil {
 			break
 		}
 		isPending := func(r *relay.Request) bool {

@@ -55,7 +55,7 @@ type Injector struct {
 	// These functions may be nil. The schedule waits for them, and ends if one returns an error. The cluster is healthy
 	// when they are called.
 	BeforeFaults func()
-	BeforeFault  func() error
+	BeforeFault  func(isLong bool) error
 	AfterFault   func(Fault) error
 
 	// Injected lists the faults that have found a target.
@@ -291,7 +291,7 @@ func (j *injection) attempt() error {
 		return err
 	}
 	if j.BeforeFault != nil && j.ctx.Err() == nil {
-		if err := j.BeforeFault(); err != nil {
+		if err := j.BeforeFault(j.fault == "outage" || j.fault == DependencyOutage); err != nil {
 			return err
 		}
 	}
