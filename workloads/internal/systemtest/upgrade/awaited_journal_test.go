@@ -16,7 +16,7 @@ import (
 const lateRecords = 100
 
 func TestRollingUpgradeWithAwaitedJournals(t *testing.T) {
-	release, level := buildRelease(t)
+	release, _ := buildRelease(t)
 	current := testcluster.Build(t, ".")
 	awaitsNoJournal := strings.HasPrefix(os.Getenv("RELEASE_COMMIT"), "1ac2d32e")
 	t.Run("rollback", func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 // Release 0.7.0 leaves most such clusters with diverged replicas, which the advice of health must bring back.
 func TestRollingUpgradeAfterAFullCrash(t *testing.T) {
-	release, level := buildRelease(t)
+	release, _ := buildRelease(t)
 	settings := []string{"pawl.recovery.wait.ms=3000"}
 	current := testcluster.Build(t, ".")
 	c := testcluster.New(t, current, 3, settings...)

@@ -6,19 +6,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
 )
+
+// aboveLevel is the error of a release whose registration is rejected.
+const aboveLevel = `pawl.version is above`
 
 // TestStopAllUpgrade follows the manual from a release that is too old for a rolling upgrade.
 func TestStopAllUpgrade(t *testing.T) {
 	release, level := buildRelease(t)
 	current := testcluster.Build(t, ".")
-	var settings []string
-	if level >= 7 {
-		settings = []string{"pawl.recovery.wait.ms=3000"}
-	}
-	c := newCluster(t, current, 3, level, func() string { return testcluster.FreeAddress(t) }, append(settings, eagerCleanup...)...)
+	c := newCluster(t, current, 3, level, func() string { return testcluster.FreeAddress(t) }, eagerCleanup...)
 	for _, n := range c.Nodes {
 		n.Binary = release
 	}
@@ -29,7 +30,8 @@ func TestStopAllUpgrade(t *testing.T) {
 	if hasReservedTopic {
 		c.CreateTopic(reserved, 1, "retention.ms=-1")
 		c.produceAt(reserved, -1, 0)
-		c.MustRun("group", "reset", "reader", "--topic", reserved, "--to", "latest", "--yes")
+		offsets := kadm.Offsets{reserved: {0: {Topic: reserved, At: 1, LeaderEpoch: -1}}}
+		must(t, kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "reader", offsets))
 	}
 
 	t.Log("a node that is upgraded out of habit exits, and can go back")
@@ -43,15 +45,18 @@ func TestStopAllUpgrade(t *testing.T) {
 	c.killAll()
 	for _, n := range c.Nodes {
 		n.Binary = current
-		n.Settings = append(n.Settings, "pawl.recovery.wait.ms=3000")
 	}
 	c.prepareMigration(level)
+	for _, n := range c.Nodes[:2] {
+		n.Settings = append(n.Settings, "pawl.recovery.wait.ms=3000")
+	}
 	c.Nodes[0].Launch()
 	c.Nodes[1].Start()
-	c.Nodes[2].Flags = nil
-	r.expectRejected(c.Nodes[2], release, ".")
-	c.Nodes[2].Binary, c.Nodes[2].Flags = current, c.Nodes[1].Flags
-	c.Nodes[2].Start()
+	late := c.Nodes[2]
+	late.Flags = nil
+	r.expectRejected(late, release, newerMetadata+"|"+newerLevel+"|"+aboveLevel)
+	late.Binary, late.Flags = current, c.Nodes[1].Flags
+	late.Start()
 	c.AwaitInSync()
 	r.awaitProgress()
 	r.verify(c.hasCleanup())
