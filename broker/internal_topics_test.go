@@ -76,3 +76,11 @@ func TestAdministratorsChooseTheLayoutOfInternalTopics(t *testing.T) {
 		t.Errorf("got %v, want 5 partitions", topic)
 	}
 }
+
+func TestOffsetsTopicHasTheSettingsOfTheBrokerThatIsAsked(t *testing.T) {
+	w := sizedCluster(t, 2, onlySetting(2, "offsets.topic.num.partitions=4"))
+	w.nodes[2].roundTrip(wire.Request{Body: &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "g"}})
+	if topic, ok := w.controller().node.Image().Topic(metadata.ConsumerOffsets); !ok || topic.Partitions != 4 {
+		t.Errorf("got %+v, want 4 partitions", topic)
+	}
+}

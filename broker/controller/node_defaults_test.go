@@ -120,6 +120,16 @@ func TestMigrationShortensNoRetention(t *testing.T) {
 	}
 }
 
+func TestMigrationKeepsALowerRetentionThatEveryBrokerHas(t *testing.T) {
+	c := newDefaultsCluster(t)
+	for _, node := range []metadata.NodeID{1, 2} {
+		c.start(node, "")
+		c.apply(&metadata.ConfigureBroker{Node: node, Name: "log.retention.ms", Value: "5"})
+	}
+	c.apply(c.image.Migration()...)
+	c.expect("retention.ms", "5")
+}
+
 func TestAHigherMinISROfANodeMakesNoPartitionUnwritable(t *testing.T) {
 	c := newDefaultsCluster(t)
 	c.setISR(0, 1)

@@ -62,7 +62,7 @@ func Decode(b []byte) ([]Record, error) {
 		// unknown kinds, and this error says why.
 		if f, ok := r.(*SetFeatureLevel); ok {
 			if err := f.Level.CheckSupported(NewestLevel); err != nil {
-				return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+				return nil, err
 			}
 		}
 		records = append(records, r)

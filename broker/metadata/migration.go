@@ -34,8 +34,9 @@ var ErrNeedsMigration = errors.New("the cluster must be migrated")
 
 // MigrationError says how to upgrade a cluster that is at a level below FloorLevel.
 func MigrationError(level FeatureLevel) error {
-	return fmt.Errorf("%w: it is at %s %d, and this release rolls only from %d. Either roll all nodes to release %s, run its "+
-		"`pawl cluster upgrade`, and then roll to this release; or stop all nodes, take a cold backup, and start each with `pawl serve --upgrade`",
+	return fmt.Errorf("%w: it is at %s %d, and this release rolls only from %d. Until then the old release still starts. "+
+		"Either roll all nodes to release %s, run its `pawl cluster upgrade`, and then roll to this release; "+
+		"or stop all nodes, take a cold backup, and start each with `pawl serve --upgrade`",
 		ErrNeedsMigration, FeatureName, level, FloorLevel, FloorRelease)
 }
 
@@ -56,14 +57,20 @@ func (m Image) Migration() (records []Record) {
 		records = append(records, m.freeName(Schemas)...)
 	}
 	if level < firstSharedDefaultsLevel {
-		records = append(records, m.retainFormerRoles()...)
+		records = append(records, m.retainStaticDefaults()...)
 	}
-	// A node that has not reported its defaults may keep more than those that start first.
-	defaultsMayDiffer := level < firstSharedDefaultsLevel && m.BrokerCount() > 1
-	if m.PartitionCount() > 0 && (level < firstCleanupLevel || defaultsMayDiffer) {
+	if m.MigrationHolds() {
 		records = append(records, &ConfigureBroker{Node: EveryBroker, Name: HoldConfig, Value: "true"})
 	}
 	return records
+}
+
+// MigrationHolds reports whether Migration sets HoldConfig.
+func (m Image) MigrationHolds() bool {
+	level := m.StoredLevel()
+	// A node that has not reported its defaults may keep more than those that start first.
+	defaultsMayDiffer := level < firstSharedDefaultsLevel && m.BrokerCount() > 1
+	return m.PartitionCount() > 0 && (level < firstCleanupLevel || defaultsMayDiffer)
 }
 
 // freeName renames a user's topic whose name a coordinator now needs. Its groups' offsets follow it, and so do its ACLs.
@@ -94,16 +101,22 @@ func (m Image) isNameTaken(name string) bool {
 	return exists || collides
 }
 
-// retainFormerRoles retains the defaults of the controllers that are, or once were, brokers too.
-func (m Image) retainFormerRoles() []Record {
-	var former []BrokerConfig
-	for _, n := range m.nodeSettings() {
-		report, _ := m.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(n.node))
-		if !m.DedicatedController(n.node) || strings.HasSuffix(report, formerRoleMark) {
-			withoutOwn := n.config // the other nodes applied its static values even if it had overridden them
-			withoutOwn.perBroker = nil
-			former = append(former, n.config, withoutOwn)
+// retainStaticDefaults retains what the brokers have applied. Unless a broker had a dynamic value, that was the safest
+// static one of any node that was, or had once been, a broker.
+func (m Image) retainStaticDefaults() []Record {
+	var applied []BrokerConfig
+	nodes := m.nodeSettings()
+	for _, source := range nodes {
+		report, _ := m.BrokerConfig(ControllerStaticConfig, NodeDefaultsConfig(source.node))
+		if m.DedicatedController(source.node) && !strings.HasSuffix(report, formerRoleMark) {
+			continue
+		}
+		for _, broker := range nodes {
+			if !m.DedicatedController(broker.node) {
+				applied = append(applied, broker.config)
+				applied[len(applied)-1].static = source.config.static
+			}
 		}
 	}
-	return m.retainDefaultsOf(former)
+	return m.retainDefaultsOf(applied)
 }

@@ -5,6 +5,7 @@ package office
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -20,6 +21,7 @@ func (o *Office) IsBelowFloor(image metadata.Image) bool {
 // ensureLevel reports whether the controller may decide. It stops the node if a migration lacks the operator's consent.
 func (o *Office) ensureLevel(now clock.Instant, out *Out) bool {
 	image := o.log.ProposedImage()
+	level := min(cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel), o.maxLevel())
 	switch {
 	case !o.IsBelowFloor(image):
 		return true
@@ -28,8 +30,11 @@ func (o *Office) ensureLevel(now clock.Instant, out *Out) bool {
 	case !o.cfg.Upgrade && !image.MigratesUnasked(o.IsSoleVoter()):
 		out.Err = metadata.MigrationError(image.StoredLevel())
 		return false
+	case image.MigrationHolds() && level < metadata.NewestLevel:
+		out.Err = fmt.Errorf("%w beyond %s %d, at which release %s could start and delete the records that the migration holds; remove %s",
+			metadata.ErrNeedsMigration, metadata.FeatureName, level, metadata.FloorRelease, metadata.PinConfig)
+		return false
 	}
-	level := min(cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel), o.maxLevel())
 	migration := image.Migration()
 	if image.BrokerCount() > 0 {
 		assert.Reached("office: metadata migrated")
@@ -43,7 +48,7 @@ func logMigration(image metadata.Image, level metadata.FeatureLevel, migration [
 	log := func(text string, attrs ...slog.Attr) {
 		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
-	log("migrating the metadata, which older releases then cannot open", slog.Int("from", int(image.StoredLevel())), slog.Int("to", int(level)))
+	log("migrating the metadata, which the old release then cannot open", slog.Int("from", int(image.StoredLevel())), slog.Int("to", int(level)))
 	for _, r := range migration {
 		switch r := r.(type) {
 		case *metadata.SetTrash:

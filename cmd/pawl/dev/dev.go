@@ -177,7 +177,8 @@ func (c *cluster) run(ctx context.Context) error {
 				_ = os.Mkdir(dir, 0o750) // a node with data does not create it, and reports if it is missing
 			}
 		}
-		p, err := startProcess(c.program, serveArgs(c.nodes, i, c.settings), i, c.log)
+		// All nodes start together from this program, so they may migrate the data of an old release.
+		p, err := startProcess(c.program, append(serveArgs(c.nodes, i, c.settings), "--upgrade"), i, c.log)
 		if err != nil {
 			c.stop(fmt.Errorf("node %d: %w", i+1, err))
 			return

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,6 +43,8 @@ func pretend(how string, args []string) int {
 	switch {
 	case strings.Contains(how, "early "+id):
 		return 3
+	case how == "old data" && !slices.Contains(args, "--upgrade"):
+		return 2
 	case strings.Contains(how, "quits "+id):
 		return 0
 	}
@@ -121,6 +124,12 @@ func TestNodesAreStartedToldAndStopped(t *testing.T) {
 	}
 	if bad := json.Unmarshal([]byte(out), &told); err != nil || bad != nil || len(told.Brokers) != 3 || told.Nodes[2].HTTP != "127.0.0.1:9294" || told.Nodes[0].PID == 0 {
 		t.Errorf("%s: %v, %v", out, err, bad)
+	}
+}
+
+func TestNodesMigrateOldData(t *testing.T) {
+	if out, log, err := run(t, "old data", false); err != nil || strings.Count(out, "\n") != 5 {
+		t.Errorf("%v\n%s%s", err, out, log)
 	}
 }
 

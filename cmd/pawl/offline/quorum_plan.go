@@ -65,7 +65,8 @@ type quorumPlan struct {
 	// HoldsRetention says that retention and the trash delete nothing for a day.
 	HoldsRetention bool `json:"holdsRetention"`
 
-	recheck func() error // that the quorum is still lost
+	needsMigration bool         // the metadata is below the floor
+	recheck        func() error // that the quorum is still lost
 }
 
 type offlinePartition struct {
@@ -85,6 +86,7 @@ type offlinePartition struct {
 // of its committed records.
 func newQuorumPlan(dir string, node *survivor.Directory, running *runningNodes) *quorumPlan {
 	plan := &quorumPlan{metadataLog: describeLog(dir, node, running), Offline: []offlinePartition{}, HoldsRetention: true}
+	plan.needsMigration = node.Image.StoredLevel() < metadata.FloorLevel
 	for t := range node.Image.AllTopics() {
 		for p := range node.Image.Partitions(t.ID) {
 			if node.HasAllCommitted(p) {
@@ -117,6 +119,9 @@ ACLs, and records that were written without this node.
 A longer retention may be among those changes, so retention and the trash delete nothing for a day, unless a disk fills.
 Check the settings, and end the wait with pawl cluster config --now.
 `)
+	if p.needsMigration {
+		fmt.Fprint(w, "\nThe cluster is too old for this release to run as it is, and older releases may not open the result. Start every node with `pawl serve --upgrade`.\n")
+	}
 	if len(p.Offline) == 0 {
 		return
 	}

@@ -2,10 +2,12 @@ package upgrade
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -84,4 +86,19 @@ func (c *cluster) endHold() {
 	} else if settings := c.MustRun("cluster", "config"); strings.Contains(settings, metadata.HoldConfig) {
 		c.t.Errorf("cleanup is suspended needlessly:\n%s", settings)
 	}
+}
+
+// The previous release would open the pinned level, and ignore the hold.
+func TestPinPreventsAMigrationThatHolds(t *testing.T) {
+	const name = "11fe048-1node-stopped"
+	c, m := unpack(t, testcluster.Build(t, "."), name)
+	n := c.Nodes[0]
+	settings := n.Settings
+	n.Settings = append(slices.Clone(settings), fmt.Sprint(metadata.PinConfig, "=", metadata.FloorLevel))
+	if code := n.RunUntilExit(); code != 2 || !strings.Contains(n.Log(), "remove "+metadata.PinConfig) {
+		t.Fatalf("the node exits with %d:\n%s", code, n.Log())
+	}
+	n.Settings = settings
+	c.Start()
+	must(t, c.observe().diff(m.State))
 }

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/workloads/internal/systemtest/testcluster"
@@ -16,7 +17,9 @@ func TestRecoverQuorumOfReleasedDirectory(t *testing.T) {
 			for _, n := range c.Nodes[1:] {
 				must(t, os.RemoveAll(n.Dir))
 			}
-			c.MustRun("recover", "quorum", "--data-dir", c.Nodes[0].Dir, "--yes")
+			if plan := c.MustRun("recover", "quorum", "--data-dir", c.Nodes[0].Dir, "--yes"); !strings.Contains(plan, "pawl serve --upgrade") {
+				t.Errorf("the plan omits the migration:\n%s", plan)
+			}
 			expectMigrationAdvice(t, c.Nodes[0])
 			c.Nodes[0].Flags = []string{"--upgrade"}
 			c.Start()
