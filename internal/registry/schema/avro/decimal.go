@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/big"
+	"regexp"
 	"strings"
 
 	"github.com/pawlbroker/pawl/internal/registry/schema"
@@ -138,14 +139,17 @@ func (bigDecimalType) format(content []byte, notation schema.Notation) string {
 	return decimalType{scale: scale}.format(unscaled, notation)
 }
 
+// writtenAmount finds an amount among any other characters.
+var writtenAmount = regexp.MustCompile(`\d[.,]\d\d`)
+
 // mayBeText reports whether the string for a decimal may be meant as text, and not as bytes.
 func (e *encoder) mayBeText(text string) bool {
 	if e.notation != schema.Standard && e.defaultDepth == 0 {
-		return isPlainText(text)
+		return isPlainText(text) || writtenAmount.MatchString(text)
 	}
 	// Here the string is specified to be bytes, and those of ordinary amounts spell digits: 123.45 is "09". But no amount
-	// of up to three bytes, and about one in two million of four, spells a number like "12.5".
-	_, isNumber := jsontext.ParseDecimal(text)
+	// of up to three bytes, and about one in a million of four, spells a number like "12.5".
+	_, isNumber := jsontext.ParseDecimal(strings.TrimSpace(text))
 	return isNumber && len(text) >= 4 && strings.Contains(text, ".")
 }
 

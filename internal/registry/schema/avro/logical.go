@@ -57,8 +57,9 @@ func logicalTypeOf(n *node, v *jsontext.Value) logicalType {
 }
 
 // isPlainText reports whether a string could be something that a person wrote for a value, such as "£12.50" or "N/A".
+// It may have the tabs and line ends of the file that it came from.
 func isPlainText(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return (r < ' ' || r > '~') && !strings.ContainsRune("\u00a0£¥", r) })
+	return !strings.ContainsFunc(text, func(r rune) bool { return (r < ' ' || r > '~') && !strings.ContainsRune("\t\n\r\u00a0£¥", r) })
 }
 
 const uuidBytes, uuidTextBytes = 16, 36
@@ -111,7 +112,7 @@ func (durationType) naturalKind() jsontext.Kind { return jsontext.Object }
 
 func (durationType) encode(e *encoder, n *node, v *jsontext.Value) *mismatch {
 	if v.Kind == jsontext.String {
-		// As bytes, such a text would be more than 40 million years.
+		// As bytes, such a text would be more than 12 million years.
 		if isPlainText(v.Text) {
 			return mismatchf("%.40q is not a duration, such as %s", v.Text, durationExample)
 		}

@@ -109,6 +109,10 @@ func TestForbiddenLogicalValues(t *testing.T) {
 	for _, c := range []struct{ schema, input, want string }{
 		{amount, `'12.50'`, "could be text, or the bytes of the decimal 2112952865.76"},
 		{wideAmount, `'12.50'`, "without quotes"},
+		{wideAmount, `'12.50\n'`, "could be text"},
+		{wideAmount, `'\t12.5\r\n'`, "could be text"},
+		{wideAmount, `' 12.50'`, "could be text"},
+		{duration, `'P1Y2M3DT40H\n'`, "is not a duration"},
 		{fixedAmount, `'12.5'`, "without quotes"},
 		{`['null',` + wideAmount + `]`, `'-0.5'`, "without quotes"},
 		{record("R", `{'name':'a','type':`+wideAmount+`,'default':'0.00'}`), `{}`, "its default is invalid"},
@@ -149,7 +153,7 @@ func TestForbiddenLogicalValues(t *testing.T) {
 
 func TestOnlyTheStandardNotationTakesTextAsADecimalsBytes(t *testing.T) {
 	s := mustParse(t, wideAmount)
-	for _, input := range []string{`"1"`, `"09"`, `"12,50"`, `"£5"`, `"NaN"`} {
+	for _, input := range []string{`"1"`, `"09"`, `"12,50"`, `"£5"`, `"NaN"`, `"12\n"`, `"N/A\r\n"`, `"12.50¢"`, `"12.50\u0000"`} {
 		mustEncode(t, s, input)
 		_, err := s.In(schema.Numeric).Encode([]byte(input), "")
 		wantError(t, err, schema.ErrMismatch, "could be text")
