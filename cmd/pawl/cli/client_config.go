@@ -47,6 +47,9 @@ func loadClientConfig(file string, overrides []string) (clientConfig, error) {
 		}
 		flags[key] = value
 	}
+	if key := flags.emptyCredential(); key != "" {
+		return nil, Usage("-X %s is empty: give a value, or omit the flag", key)
+	}
 	config.choosePassword()
 	flags.choosePassword()
 	if err := config.override(flags); err != nil {
@@ -86,7 +89,7 @@ func PackClientConfig(file string) (servers []string, secret []byte, err error) 
 		return nil, nil, err
 	}
 	// A link would run without a key long after anyone had read a warning.
-	if err := cmp.Or(config.checkSupport(rejected), config.checkSupport(ignoredWithWarning)); err != nil {
+	if err := cmp.Or(config.checkSupport(rejected), config.checkSupport(ignoredWithWarning), config.checkComplete()); err != nil {
 		return nil, nil, err
 	}
 	props := config.resolved()
@@ -150,10 +153,23 @@ func (c clientConfig) resolved() security.Properties {
 	return props
 }
 
+// checkComplete rejects an empty protocol, which package security takes for plaintext, and an incomplete login, for
+// which that package names only the JAAS entry.
+func (c clientConfig) checkComplete() error {
+	if _, isSet := c["security.protocol"]; isSet && c.protocol() == "" {
+		return Usage("security.protocol is empty: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
+	}
+	needsPassword := c.protocol().SASL() && c.loginKind() == "password" && c[jaasKey] == ""
+	if needsPassword && (c[userKey] == "" || c[passwordKey] == "") {
+		return Usage("%s needs a username and a password: set %s, and %s or %s", c.mechanism(), userKey, passwordKey, passwordFileKey)
+	}
+	return nil
+}
+
 // credentials returns the TLS configuration and the SASL mechanism, each nil if security.protocol does not
 // use it.
 func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
-	if err := c.checkSupport(rejected); err != nil {
+	if err := cmp.Or(c.checkSupport(rejected), c.checkComplete()); err != nil {
 		return nil, nil, err
 	}
 	tlsConfig, mechanism, err := security.Host{AWSKeys: backend.AWSKeys()}.Client(c.resolved())

@@ -135,6 +135,7 @@ func TestEmptyAddressOrFileIsRejected(t *testing.T) {
 		{brokersVariable, "topic delete t", "PAWL_BROKERS has an empty address"},
 		{registryVariable, "produce t --encode", "PAWL_REGISTRY is empty"},
 		{configVariable, "topic delete t", "names no cluster"},
+		{"PAWL_PROFILE", "topic delete t", "PAWL_PROFILE is empty"},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			env := withCurrentProfile(t)
@@ -145,6 +146,53 @@ func TestEmptyAddressOrFileIsRejected(t *testing.T) {
 				t.Errorf("pawl %s: got %+v, want only an error", c.line, got)
 			}
 		})
+	}
+}
+
+func TestEmptyProfileVariableIsOverridden(t *testing.T) {
+	env := withCurrentProfile(t)
+	t.Setenv("PAWL_PROFILE", "")
+	for flag, want := range map[string]string{"--brokers=a:1": "a:1", "-Xbootstrap.servers=a:1": "a:1", "--profile=prod": "prod:1"} {
+		if got := runOfflineIn(t, env, "topic", "delete", "t", flag); !slices.Equal(got.dialed, []string{want}) {
+			t.Errorf("%s: got %+v, want a connection to %s", flag, got, want)
+		}
+	}
+}
+
+func TestEmptyCredentialIsRejected(t *testing.T) {
+	for _, flag := range []string{
+		"sasl.username=", "sasl.password=", "sasl.password.location=", "sasl.jaas.config=", `sasl.jaas.config=M required username="";`,
+		"sasl.kerberos.principal=", "sasl.oauthbearer.token=", "ssl.keystore.location=", "ssl.certificate.pem=", "ssl.ca.location=",
+		"security.protocol=",
+	} {
+		key, _, _ := strings.Cut(flag, "=")
+		got := runOffline(t, "bootstrap.servers=a:1\n"+layerFiles["PLAIN"], "-X", flag)
+		if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, key) || !strings.Contains(got.stderr, "is empty") {
+			t.Errorf("-X %s: got %+v, want only an error", flag, got)
+		}
+	}
+}
+
+func TestIncompleteFileNamesWhatItLacks(t *testing.T) {
+	env := map[string]string{"XDG_CONFIG_HOME": t.TempDir()}
+	for text, want := range map[string]string{
+		"security.protocol=": "security.protocol is empty",
+		"security.protocol=SASL_PLAINTEXT\nsasl.username=u\nsasl.password.file=p": "sasl.password or sasl.password.location",
+	} {
+		file := securitytest.File(t, []byte("bootstrap.servers=a:1\n"+text))
+		for _, line := range []string{"topic list", "profile create p"} {
+			got := runOfflineIn(t, env, append(strings.Fields(line), "--command-config", file)...)
+			if got.code != ExitUsage || got.dialed != nil || !strings.Contains(got.stderr, want) {
+				t.Errorf("pawl %s with %q: got %+v, want only the error %q", line, text, got, want)
+			}
+		}
+		if _, _, err := PackClientConfig(file); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q in a link: got %v, want %q", text, err, want)
+		}
+	}
+	got := runOfflineIn(t, env, "profile", "create", "p", "--command-config", securitytest.File(t, []byte(layerFiles["PLAIN"])))
+	if got.code != ExitUsage || !strings.Contains(got.stderr, "give --brokers, or bootstrap.servers") {
+		t.Errorf("a profile without an address: got %+v", got)
 	}
 }
 

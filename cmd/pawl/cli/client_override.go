@@ -17,6 +17,8 @@ var (
 	privateKeyKeys  = []string{"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem"}
 	certificateKeys = []string{"ssl.keystore.certificate.chain", "ssl.certificate.location", "ssl.certificate.pem"}
 	trustKeys       = []string{"ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem"}
+
+	providerTrustKeys = []string{"https.ca.location", "https.ca.pem"}
 )
 
 // loginKeys are the keys that say who logs in, by the kind of mechanism that reads them.
@@ -43,6 +45,24 @@ func (c clientConfig) firstSet(keys ...string) string {
 	return ""
 }
 
+// emptyCredential returns the name of a credential that is present but empty, or "". As a flag, such as one from a
+// script's unset variable, it would leave another spelling in a file or a profile, or the system's default, in force.
+func (c clientConfig) emptyCredential() string {
+	for _, key := range slices.Concat(loginKeys["password"], loginKeys["gssapi"], loginKeys["oauthbearer"],
+		[]string{jaasKey}, privateKeyKeys, certificateKeys, trustKeys, providerTrustKeys) {
+		if value, isSet := c[key]; isSet && value == "" {
+			return key
+		}
+	}
+	options := security.JAASOptions(c[jaasKey])
+	for _, name := range []string{"username", "password", "principal", "keyTab", "clientId", "clientSecret"} {
+		if value, isSet := options[name]; isSet && value == "" {
+			return jaasKey + ": " + name
+		}
+	}
+	return ""
+}
+
 // removeJAASLogin removes the JAAS entry, whose user and password are overridden. Its option tokenauth stays, unless it
 // is for another user.
 func (c clientConfig) removeJAASLogin(user string) {
@@ -59,7 +79,7 @@ func (c clientConfig) override(flags clientConfig) error {
 	remove := func(isReplaced bool, keys ...string) {
 		maps.DeleteFunc(c, func(key, _ string) bool { return isReplaced && slices.Contains(keys, key) })
 	}
-	for _, keys := range [][]string{passwordKeys, privateKeyKeys, certificateKeys, trustKeys, {"https.ca.location", "https.ca.pem"}} {
+	for _, keys := range [][]string{passwordKeys, privateKeyKeys, certificateKeys, trustKeys, providerTrustKeys} {
 		remove(flags.firstSet(keys...) != "", keys...)
 	}
 	remove(flags["ssl.keystore.location"] != "", certificateKeys...)

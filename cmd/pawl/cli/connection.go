@@ -130,6 +130,10 @@ func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, er
 	if isSchemaCommand(cmd) && !cmd.Flags().Changed("registry") {
 		override = cmp.Or(a.Getenv(registryVariable), override)
 	}
+	isEmpty := a.hasVariable(profile.Variable) && a.Getenv(profile.Variable) == ""
+	if isEmpty && !byFlag && override == "" {
+		return "", Usage("%s is empty: want the name of a profile, or %s", profile.Variable, profile.None)
+	}
 	if override == "" || name == profile.None {
 		return name, nil
 	}

@@ -102,8 +102,11 @@ func profileCreate(a *App) *cobra.Command {
 
 // prepareProfile checks the properties of a new profile, and makes their paths independent of the working directory.
 func prepareProfile(config clientConfig) (err error) {
+	if len(config.bootstrapServers()) == 0 {
+		return Usage("the profile has no address: give --brokers, or %s in the client properties", serversKey)
+	}
 	if err := kgo.ValidateOpts(kgo.SeedBrokers(config.bootstrapServers()...)); err != nil {
-		return Usage("--brokers %q: want host:port,...", config[serversKey])
+		return Usage("%q in --brokers or %s: want host:port,...", config[serversKey], serversKey)
 	}
 	for key, value := range config {
 		path, isFileURL := strings.CutPrefix(value, "file:")
