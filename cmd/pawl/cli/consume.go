@@ -461,7 +461,9 @@ func (p *printer) printRecord(r *kgo.Record) error {
 	if p.app.json {
 		encoder := json.NewEncoder(p.out)
 		encoder.SetEscapeHTML(false)
-		return encoder.Encode(recordjson.From(r))
+		line := recordjson.From(r)
+		line.Decoded = p.decoder.decodedParts(r)
+		return encoder.Encode(line)
 	}
 	p.line = p.format.append(p.line[:0], r)
 	_, err := p.out.Write(p.line)

@@ -82,6 +82,16 @@ func (d recordDecoder) decode(ctx context.Context, r *kgo.Record) error {
 	return nil
 }
 
+// decodedParts returns the names of the parts that decode replaces in r.
+func (d recordDecoder) decodedParts(r *kgo.Record) (names []string) {
+	for _, part := range d.parts {
+		if *recordcodec.Data(r, part) != nil {
+			names = append(names, string(part))
+		}
+	}
+	return names
+}
+
 // decodeAndPrint prints r, or reports that it is malformed. Either way the record counts as consumed. A
 // failure of the registry says nothing about the record, and is returned.
 func (p *printer) decodeAndPrint(ctx context.Context, r *kgo.Record) (malformed bool, err error) {

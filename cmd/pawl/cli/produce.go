@@ -173,13 +173,12 @@ func (f produceFlags) options(topic string) ([]kgo.Opt, error) {
 	return append(opts, kgo.RequiredAcks(kgo.AllISRAcks())), nil
 }
 
-// parseRecord makes a record of one line.
-func (f produceFlags) parseRecord(line []byte, lineNumber int64) (*kgo.Record, error) {
-	r := &kgo.Record{Value: line}
+// parseRecord makes a record of one line. It also returns the names of the parts that an export has decoded.
+func (f produceFlags) parseRecord(line []byte, lineNumber int64) (r *kgo.Record, decoded []string, err error) {
+	r = &kgo.Record{Value: line}
 	if f.isJSON(line) {
-		var err error
-		if r, err = recordjson.Parse(line); err != nil {
-			return nil, fmt.Errorf("line %d: invalid JSON record: %w", lineNumber, err)
+		if r, decoded, err = recordjson.ParseDecoded(line); err != nil {
+			return nil, nil, fmt.Errorf("line %d: invalid JSON record: %w", lineNumber, err)
 		}
 	}
 	r.Partition = f.partition
@@ -189,7 +188,7 @@ func (f produceFlags) parseRecord(line []byte, lineNumber int64) (*kgo.Record, e
 	if f.separator != "" {
 		key, value, ok := bytes.Cut(line, []byte(f.separator))
 		if !ok {
-			return nil, fmt.Errorf("line %d: no key separator %q in it: add one, or change --key-separator", lineNumber, f.separator)
+			return nil, nil, fmt.Errorf("line %d: no key separator %q in it: add one, or change --key-separator", lineNumber, f.separator)
 		}
 		r.Key, r.Value = key, value
 	}
@@ -197,7 +196,7 @@ func (f produceFlags) parseRecord(line []byte, lineNumber int64) (*kgo.Record, e
 		key, value, _ := strings.Cut(h, "=")
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
 	}
-	return r, nil
+	return r, decoded, nil
 }
 
 // produceInput sends the records of in and waits for the responses. The first
@@ -219,11 +218,13 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	defer runtime.KeepAlive(ballast)
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
 	mismatched := 0
-	filter := exportFilter{flags: f, next: func(line []byte, lineNumber int64) error {
-		r, err := f.parseRecord(line, lineNumber)
+	warnings := &copyWarnings{flags: f, out: a.Err}
+	filter := exportFilter{flags: f, warnings: warnings, next: func(line []byte, lineNumber int64) error {
+		r, decoded, err := f.parseRecord(line, lineNumber)
 		if err != nil {
 			return err
 		}
+		warnings.checkDecoded(decoded, lineNumber)
 		if err := encoder.Encode(r); err != nil {
 			mismatched++
 			fmt.Fprintf(a.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))

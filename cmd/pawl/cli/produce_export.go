@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
 )
@@ -15,8 +17,9 @@ const rawAdvice = "to store the lines themselves as values, give --raw"
 // exportFilter stands between the lines of the input and their records. It passes on exported records and plain values,
 // and rejects input that looks like the former but would be stored as the latter.
 type exportFilter struct {
-	flags produceFlags
-	next  func(line []byte, number int64) error
+	flags    produceFlags
+	warnings *copyWarnings
+	next     func(line []byte, number int64) error
 
 	firstExported int64 // line number, or 0
 	// held has the lines since one that opens indented JSON, for as long as that may turn out to be an export.
@@ -66,6 +69,13 @@ func (x *exportFilter) hold(line []byte, number int64) {
 func (x *exportFilter) flush() error {
 	held := x.held
 	x.held, x.heldBytes = nil, 0
+	if len(held) > 0 {
+		var object []byte
+		for _, line := range held {
+			object = append(object, line.text...)
+		}
+		x.warnings.checkPlain(append(object, '}'), held[0].number) // the closing line is not held
+	}
 	for _, line := range held {
 		if err := x.pass(line.text, line.number); err != nil {
 			return err
@@ -84,7 +94,9 @@ func (x *exportFilter) pass(line []byte, number int64) error {
 		err = errors.New("it is an exported record: to copy its key, value, headers and timestamp, give --json; " + rawAdvice)
 	case isExported && x.firstExported == 0:
 		x.firstExported = number
-	case isExported || x.firstExported == 0:
+	case isExported:
+	case x.firstExported == 0:
+		x.warnings.checkPlain(line, number)
 	case len(bytes.TrimSpace(line)) == 0:
 		return nil
 	default:
@@ -99,4 +111,40 @@ func (x *exportFilter) pass(line []byte, number int64) error {
 func errReshapedExport(number int64) error {
 	return fmt.Errorf("line %d: an export begins here that is indented or in an array, but pawl produce --json needs one record on each line: "+
 		"pass it through jq -c . or, for an array, jq -c '.[]'; %s", number, rawAdvice)
+}
+
+// copyWarnings reports, once for each cause, input that is valid but makes an inexact copy.
+type copyWarnings struct {
+	flags produceFlags
+	out   io.Writer
+
+	warnedOfTag   bool
+	warnedOfParts []string
+}
+
+// checkPlain takes a text that is stored as plain values.
+func (w *copyWarnings) checkPlain(text []byte, number int64) {
+	if w.warnedOfTag || !w.flags.parseExported || w.flags.allJSON || w.flags.separator != "" || !recordjson.LacksTag(text) {
+		return
+	}
+	w.warnedOfTag = true
+	fmt.Fprintf(w.out, "warning: line %d looks like a record without the field pawl_record, so such lines are stored whole as values: "+
+		"to copy keys, values and headers, give --records and one record on each line; %s\n", number, rawAdvice)
+}
+
+// checkDecoded takes the names of the parts that pawl consume has decoded in an exported record.
+func (w *copyWarnings) checkDecoded(parts []string, number int64) {
+	for _, part := range parts {
+		isEncoded, flag := w.flags.encode.Value.Enabled, "--encode"
+		if part == "key" {
+			isEncoded, flag = w.flags.encode.Key.Enabled, "--encode-key"
+		}
+		isReplaced := part == "key" && w.flags.hasKey
+		if isEncoded || isReplaced || slices.Contains(w.warnedOfParts, part) {
+			continue
+		}
+		w.warnedOfParts = append(w.warnedOfParts, part)
+		fmt.Fprintf(w.out, "warning: line %d has a decoded %s, so such %[2]ss are stored as JSON, which readers that expect a schema cannot decode: "+
+			"give %s, or export without decoding\n", number, part, flag)
+	}
 }

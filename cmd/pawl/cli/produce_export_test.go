@@ -80,3 +80,33 @@ func TestCopySaysThatTimestampsAreReplaced(t *testing.T) {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 }
+
+func TestInexactCopyWarns(t *testing.T) {
+	p := cluster(t)
+	url, _ := stubRegistry(t)
+	registry := " --registry " + url
+	p.line("topic create orders --partitions 1")
+	p.ok(`"a"|{"id":1}`+"\n"+`"b"|{"id":2}`, strings.Fields("produce orders --encode --encode-key --key-separator |"+registry)...)
+	export := func(flags string) string {
+		return p.ok("", strings.Fields("consume orders --until-end --json "+flags)...)
+	}
+	exact, values, both := export(""), export("--decode"+registry), export("--decode --decode-key"+registry)
+	const untagged = `{"key":"a","value":null,"headers":null}` + "\n" + `{"key":"b","value":"1","headers":null}` + "\n"
+	for _, c := range []struct{ input, flags, warning string }{
+		{values, "--json", "line 1 has a decoded value"},
+		{values, "--records", "give --encode,"},
+		{both, "--json --encode" + registry, "give --encode-key,"},
+		{untagged, "--json", "give --records"},
+		{indent(t, untagged, "  "), "--json", "line 1 looks like a record"},
+		{exact, "--json", ""},
+		{both, "--json --encode --encode-key" + registry, ""},
+		{untagged, "--records", ""},
+		{untagged, "--json --raw", ""},
+		{`{"sensor":"a","value":"1"}`, "--json", ""},
+	} {
+		code, _, stderr := p.run(c.input, strings.Fields("produce orders "+c.flags)...)
+		if code != ExitOK || strings.Count(stderr, "warning: line") != min(len(c.warning), 1) || !strings.Contains(stderr, c.warning) {
+			t.Errorf("%q with %s: got exit %d and %q, want only the warning %q", c.input, c.flags, code, stderr, c.warning)
+		}
+	}
+}

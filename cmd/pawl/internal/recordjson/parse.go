@@ -20,28 +20,37 @@ const maxDepth = 1000
 
 // Parse returns the key, value, headers and timestamp of a line. Absent fields are null.
 func Parse(line []byte) (*kgo.Record, error) {
+	r, _, err := ParseDecoded(line)
+	return r, err
+}
+
+// ParseDecoded is Parse that also returns the field Record.Decoded.
+func ParseDecoded(line []byte) (r *kgo.Record, decoded []string, err error) {
 	scratch := jsontext.NewScratch()
 	defer scratch.Release()
 	object, err := scratch.Parse(line, maxDepth)
 	if err != nil {
-		return nil, fmt.Errorf("want one whole JSON object on each line, as jq -c prints it: %w", err)
+		return nil, nil, fmt.Errorf("want one whole JSON object on each line, as jq -c prints it: %w", err)
 	}
 	if object.Kind != jsontext.Object {
-		return nil, errors.New("not a single JSON object")
+		return nil, nil, errors.New("not a single JSON object")
 	}
 	if err := jsontext.CheckSurrogates(line); err != nil {
-		return nil, fmt.Errorf("%w: give such bytes in base64", err)
+		return nil, nil, fmt.Errorf("%w: give such bytes in base64", err)
 	}
 	var p parser
-	r := p.record(object)
+	r = p.record(object)
 	if p.err != nil {
-		return nil, p.err
+		return nil, nil, p.err
 	}
-	return r, nil
+	return r, p.decoded, nil
 }
 
 // parser keeps the first error, after which its results have no meaning.
-type parser struct{ err error }
+type parser struct {
+	err     error
+	decoded []string
+}
 
 func (p *parser) fail(format string, args ...any) {
 	if p.err == nil {
@@ -75,6 +84,8 @@ func (p *parser) record(object *jsontext.Value) *kgo.Record {
 			r.Timestamp = p.timestamp(m)
 		case "headers":
 			r.Headers = p.headers(m)
+		case "decoded":
+			p.decoded = p.partNames(m)
 		case "key_decoded":
 			hasDecodedKey = true
 		case "value_decoded":
@@ -88,6 +99,18 @@ func (p *parser) record(object *jsontext.Value) *kgo.Record {
 		p.fail("key_decoded and value_decoded only describe a key and a value, and cannot replace them")
 	}
 	return r
+}
+
+func (p *parser) partNames(list jsontext.Member) (names []string) {
+	const want = `a list with "key", "value" or both`
+	p.has(list, jsontext.Array, want)
+	for _, item := range list.Value.Items {
+		if item.Text != "key" && item.Text != "value" {
+			p.fail("%s has another item, want %s", list.Name, want)
+		}
+		names = append(names, item.Text)
+	}
+	return names
 }
 
 func (p *parser) integer(m jsontext.Member) (i int64, isPresent bool) {

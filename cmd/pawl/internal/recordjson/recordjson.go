@@ -6,9 +6,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
 )
 
 // Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their
@@ -25,6 +29,8 @@ type Record struct {
 	Value       *string  `json:"value"`
 	ValueBase64 []byte   `json:"value_base64,omitempty"`
 	Headers     []Header `json:"headers,omitempty"`
+	// Decoded names the parts, "key" or "value", that hold JSON in place of the record's bytes.
+	Decoded []string `json:"decoded,omitempty"`
 	// KeyDecoded and ValueDecoded repeat a part that names a schema, as JSON. Only pawl chaos sets them.
 	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
 	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
@@ -76,6 +82,26 @@ func HasTag(line []byte) bool {
 		}
 	}
 	return false
+}
+
+// recordFields are the fields of an export that a filter such as jq may keep.
+var recordFields = strings.Fields("topic partition offset timestamp key key_base64 value value_base64 headers decoded")
+
+// LacksTag reports whether a text looks like an exported record from which a filter has removed the tag: an object
+// with a value, and with only a record's fields.
+func LacksTag(text []byte) bool {
+	if !bytes.Contains(text, []byte(`"value`)) {
+		return false
+	}
+	scratch := jsontext.NewScratch()
+	defer scratch.Release()
+	object, err := scratch.Parse(text, maxDepth)
+	if err != nil || object.Kind != jsontext.Object {
+		return false
+	}
+	isForeign := func(m jsontext.Member) bool { return !slices.Contains(recordFields, m.Name) }
+	hasValue := object.Get("value") != nil || object.Get("value_base64") != nil
+	return hasValue && !slices.ContainsFunc(object.Members, isForeign)
 }
 
 // From converts a record. The result shares its bytes.
