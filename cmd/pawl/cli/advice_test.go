@@ -110,7 +110,25 @@ func TestAdviceQuotesTheNameOfAGroup(t *testing.T) {
 	if err := member.PollFetches(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, stderr := p.run("", "group", "delete", group); !strings.Contains(stderr, "with: pawl group describe 'a$(touch marker)'") {
+	if _, _, stderr := p.run("", "group", "delete", group); !strings.HasSuffix(stderr, "with: pawl group describe 'a$(touch marker)'\n") {
 		t.Errorf("got %q", stderr)
+	}
+}
+
+func TestNothingIsAppendedToAdvice(t *testing.T) {
+	p := cluster(t)
+	for line, commands := range map[string][]string{
+		"topic describe a b":                       {"pawl topic create a", "pawl topic create b"},
+		"consume t --group g --share --from start": {"pawl group seek --share"},
+	} {
+		_, _, stderr := p.run("", strings.Fields(line)...)
+		for _, command := range commands {
+			if !strings.Contains(stderr, command+"\n") {
+				t.Errorf("pawl %s: no line of %q ends in %q", line, stderr, command)
+			}
+		}
+	}
+	if err := WithMessage(io.EOF, "run pawl topic list"); !strings.HasSuffix(err.Error(), "pawl topic list") {
+		t.Errorf("got %q", err)
 	}
 }

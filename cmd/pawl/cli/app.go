@@ -124,22 +124,39 @@ func (a *App) Execute(ctx context.Context, root *cobra.Command, args []string) i
 	var usage usageError
 	if errors.As(err, &usage) {
 		code = ExitUsage
-		line += fmt.Sprintf("; see %s --help", cmd.CommandPath())
+		if !usage.endsInCommand {
+			line += fmt.Sprintf("; see %s --help", cmd.CommandPath())
+		}
 	} else if a.profileInUse != "" {
 		// Not at the end, where many errors have a command to copy.
 		line = fmt.Sprintf("%s (profile %s): %s", cmd.CommandPath(), a.profileInUse, text)
 	}
-	fmt.Fprintln(a.Err, strings.ReplaceAll(line, "\n", "; "))
+	separator := "; "
+	if errors.As(err, new(separateErrors)) {
+		separator = "\n" + cmd.CommandPath() + ": "
+	}
+	fmt.Fprintln(a.Err, strings.ReplaceAll(line, "\n", separator))
 	return code
 }
 
+// separateErrors is a result of errors.Join whose errors get a line each, because each may end in a command to copy.
+type separateErrors struct{ error }
+
+func (e separateErrors) Unwrap() error { return e.error }
+
 // usageError reports an invalid command line.
-type usageError struct{ text string }
+type usageError struct {
+	text          string
+	endsInCommand bool
+}
 
 func (e usageError) Error() string { return e.text }
 
 // Usage returns an error about the command line, for which Execute returns ExitUsage.
-func Usage(format string, args ...any) error { return usageError{fmt.Sprintf(format, args...)} }
+func Usage(format string, args ...any) error { return usageError{text: fmt.Sprintf(format, args...)} }
+
+// UsageAdvice is Usage for a text that ends in a command to copy. Execute adds nothing after it.
+func UsageAdvice(text string) error { return usageError{text: text, endsInCommand: true} }
 
 // Positional returns a check that requires exactly the named arguments. The names are
 // those of the usage line.

@@ -34,9 +34,9 @@ func (f consumeFlags) validateShare(changed func(flag string) bool) error {
 	case f.group == "":
 		return Usage("--share needs --group")
 	case changed("from"):
-		return Usage("--share excludes --from: move the group with pawl group seek --share")
+		return UsageAdvice("--share excludes --from: move the group with pawl group seek --share")
 	case changed("isolation"):
-		return Usage("--share excludes --isolation: set share.isolation.level with pawl group config")
+		return UsageAdvice("--share excludes --isolation: set share.isolation.level with pawl group config")
 	case !validAck:
 		return Usage("--ack %s: want accept, release or reject", f.ack)
 	}

@@ -134,7 +134,7 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case errors.Is(err, kgo.ErrClientClosed), errors.Is(err, context.Canceled):
 		return fmt.Errorf("interrupted: %w", err)
 	case securityAdvice(err) != "":
-		return forAdministrator{fmt.Errorf("%s%w (brokers %s): %s", topicPrefix(topic), err, addrs, securityAdvice(err))}
+		return forAdministrator{fmt.Errorf("brokers %s: %s%w; %s", addrs, topicPrefix(topic), err, securityAdvice(err))}
 	case dialFailed && netErr.Timeout():
 		return a.noResponseError(netErr.Addr.String(), err)
 	case isTimeout(err) && !timeoutElapsed(err):
@@ -142,11 +142,11 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case isTimeout(err): // the broker may be healthy and waiting for another, so its address is left out
 		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", topicPrefix(topic), a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 	case isBrokerErr && brokerErr.Retriable:
-		return fmt.Errorf("%s%w (brokers %s): %s", topicPrefix(topic), err, addrs, brokerErrorAdvice(brokerErr))
+		return fmt.Errorf("brokers %s: %s%w; %s", addrs, topicPrefix(topic), err, brokerErrorAdvice(brokerErr))
 	case dialFailed:
 		return noBrokerError(netErr.Addr.String(), err)
 	}
-	return fmt.Errorf("%s%w (brokers %s)", topicPrefix(topic), err, addrs)
+	return fmt.Errorf("brokers %s: %s%w", addrs, topicPrefix(topic), err) // err may end in a command to copy
 }
 
 const timeoutAdvice = "try again, give a longer --timeout, or look at pawl cluster health"

@@ -86,7 +86,10 @@ func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Cont
 			break
 		}
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return separateErrors{err}
+	}
+	return nil
 }
 
 func (a *App) topicCreate() *cobra.Command {
@@ -160,7 +163,7 @@ func WithMessage(err error, message string) error {
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
 		return kclient.BrokerError(code.Code, &message)
 	}
-	return fmt.Errorf("%w (%s)", err, message)
+	return fmt.Errorf("%w: %s", err, message)
 }
 
 // ExplainPartitionError explains an error about one partition. Brokers return the same error for an

@@ -45,7 +45,7 @@ func TestSeveralTopicsInOneCommand(t *testing.T) {
 	if code != ExitFailure || out != "deleted topic a\ndeleted topic b\n" {
 		t.Errorf("exit %d and %q", code, out)
 	}
-	pawl{t, nullBrokerOf(t)}.refused(ExitFailure, "not attempted: b, c", "topic", "delete", "a", "b", "c")
+	pawl{t, nullBrokerOf(t)}.fails("", "topic delete a b c", "", "\npawl topic delete: not attempted: b, c\n")
 }
 
 func TestADeletionDoesNotAdviseCreatingTheTopic(t *testing.T) {

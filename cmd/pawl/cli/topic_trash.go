@@ -39,7 +39,7 @@ the one that was deleted last comes back. Select another by its name in the tras
 				}
 				req := wire.TrashRequest{Action: wire.TrashUndelete, Topic: t.TrashName, As: as}
 				if replace && args[0] != t.TrashName { // a repetition would swap the topics back
-					return Usage("--replace needs the name in the trash: run %s", advice.Sprintf("`pawl topic undelete %s --as %s --replace`", t.TrashName, as))
+					return UsageAdvice(advice.Sprintf("--replace needs the name in the trash: run `pawl topic undelete %s --as %s --replace`", t.TrashName, as))
 				}
 				if replace {
 					req.Action = wire.TrashReplace

@@ -44,7 +44,7 @@ settles a replica-diverged problem of pawl cluster health.`,
   pawl cluster elect --all --unclean`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && (!unclean || cmd.Flags().Changed("replica")) {
-				return cli.Usage("--all needs --unclean and takes no --replica; for preferred leaders, use pawl cluster leaders --rebalance")
+				return cli.UsageAdvice("--all needs --unclean and takes no --replica; for preferred leaders, use pawl cluster leaders --rebalance")
 			}
 			if all {
 				return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error { return electAll(ctx, a, admin) })

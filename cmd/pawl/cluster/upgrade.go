@@ -125,7 +125,7 @@ func (r *upgradeResult) updateFeatures(ctx context.Context, client *kgo.Client, 
 	case errors.Is(err, kerr.InvalidUpdateVersion):
 		r.Blockers = append(r.Blockers, upgradeBlocker{Text: *resp.ErrorMessage})
 	default:
-		return fmt.Errorf("%w (%s)", err, *resp.ErrorMessage)
+		return fmt.Errorf("%w: %s", err, *resp.ErrorMessage)
 	}
 	return nil
 }

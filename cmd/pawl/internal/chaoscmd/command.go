@@ -59,7 +59,7 @@ func Command(a *cli.App) *cobra.Command {
   pawl chaos --seeds 1-5 --check 'node check.js' --junit chaos.xml --out chaos.html -- node sink.js`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || cmd.ArgsLenAtDash() != 0 {
-				return cli.Usage("give the program after --, as in: pawl chaos -- python3 relay.py")
+				return cli.UsageAdvice("give the program after --, as in: pawl chaos -- python3 relay.py")
 			}
 			o.program = args
 			if err := o.complete(); err != nil {

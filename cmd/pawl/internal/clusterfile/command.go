@@ -169,7 +169,7 @@ func (c *command) withPlan(f func(context.Context, *plan) error) func(*cobra.Com
 				return err
 			}
 			if len(p.problems) > 0 {
-				return fmt.Errorf("%s: %w; nothing was changed", c.path, errors.Join(p.problems...))
+				return fmt.Errorf("nothing was changed: %s: %w", c.path, errors.Join(p.problems...))
 			}
 			c.warn(p.warnings...)
 			return f(cmd.Context(), p)
@@ -201,7 +201,7 @@ func (c *command) apply(ctx context.Context, p *plan) error {
 func (c *command) validate(p *plan) error {
 	const validateOnly = true
 	if _, err := p.run(validateOnly, c.app.Progress); err != nil {
-		return fmt.Errorf("%s: %w; nothing was changed", c.path, err)
+		return fmt.Errorf("nothing was changed: %s: %w", c.path, err)
 	}
 	if err := c.print(p); err != nil {
 		return err
@@ -229,7 +229,7 @@ func (c *command) execute(p *plan) error {
 	const validateOnly = false
 	changes := p.changes()
 	if done, err := p.run(validateOnly, c.app.Progress); err != nil {
-		return fmt.Errorf("stopped after %d of %s: %w; repeat the command to continue", done, plural.Count(len(changes), "change"), err)
+		return fmt.Errorf("stopped after %d of %s (repeat the command to continue): %w", done, plural.Count(len(changes), "change"), err)
 	}
 	fmt.Fprintf(c.app.Err, "applied %s\n", plural.Count(len(changes), "change"))
 	if err := c.awaitVisible(p); err != nil {
