@@ -134,7 +134,7 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case errors.Is(err, kgo.ErrClientClosed), errors.Is(err, context.Canceled):
 		return fmt.Errorf("interrupted: %w", err)
 	case securityAdvice(err) != "":
-		return forAdministrator{fmt.Errorf("brokers %s: %s%w; %s", addrs, topicPrefix(topic), err, securityAdvice(err))}
+		return forAdministrator{fmt.Errorf("%s%w%s: %s", topicPrefix(topic), err, brokersSuffix(addrs, err), securityAdvice(err))}
 	case dialFailed && netErr.Timeout():
 		return a.noResponseError(netErr.Addr.String(), err)
 	case isTimeout(err) && !timeoutElapsed(err):
@@ -142,11 +142,20 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case isTimeout(err): // the broker may be healthy and waiting for another, so its address is left out
 		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", topicPrefix(topic), a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 	case isBrokerErr && brokerErr.Retriable:
-		return fmt.Errorf("brokers %s: %s%w; %s", addrs, topicPrefix(topic), err, brokerErrorAdvice(brokerErr))
+		return fmt.Errorf("%s%w%s: %s", topicPrefix(topic), err, brokersSuffix(addrs, err), brokerErrorAdvice(brokerErr))
 	case dialFailed:
 		return noBrokerError(netErr.Addr.String(), err)
 	}
-	return fmt.Errorf("brokers %s: %s%w", addrs, topicPrefix(topic), err) // err may end in a command to copy
+	return fmt.Errorf("%s%w%s", topicPrefix(topic), err, brokersSuffix(addrs, err))
+}
+
+// brokersSuffix returns the addresses to append to an error, or "" if they could follow a command to copy. A broker's
+// message marks its commands in no other way than by the program's name.
+func brokersSuffix(addrs string, err error) string {
+	if strings.Contains(err.Error(), "pawl ") {
+		return ""
+	}
+	return " (brokers " + addrs + ")"
 }
 
 const timeoutAdvice = "try again, give a longer --timeout, or look at pawl cluster health"
