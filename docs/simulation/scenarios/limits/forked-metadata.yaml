@@ -11,7 +11,7 @@ topics:
 settings: {min.insync.replicas: 2}
 load: {duration: 80s, rate: 1, applications: true, burst: 6, record-bytes: 100, backoff: 250ms}
 events:
-  - {at: 1.5s, action: pause, nodes: [1], for: 15.4s}
+  - {at: 2.5s, action: pause, nodes: [1], for: 15.4s}
   - {at: 4.1s, action: pause, nodes: [2], for: 14.7s}
   - {at: 4.1s, action: restore-disk, nodes: [3], from: 1s, for: 4.9s}
   - {at: 6.7s, action: pause, nodes: [3], for: 10.6s}
