@@ -39,7 +39,10 @@ class Pawl:
         command = ["pawl", "topic", "create", name, "--partitions", str(partitions), "--brokers", self.brokers]
         # The user's client settings are for another cluster.
         env = {key: value for key, value in os.environ.items() if not key.startswith("PAWL_")}
-        subprocess.run([*command, *_flags("--config", configs or {})], env=env, check=True)
+        command += _flags("--config", configs or {})
+        result = subprocess.run(command, env=env, stderr=subprocess.PIPE, text=True, check=False)
+        if result.returncode != 0:
+            raise RuntimeError(result.stderr.strip())
 
     def fault(self, name: str, **fields: str | int) -> int:
         """Returns the id of a fault once it is in force."""

@@ -35,7 +35,7 @@ func failDependency(j *injection) (effect string, err error) {
 	j.delay(limit-overlap, hasCommitted)
 	if hasCommitted() {
 		j.delay(lingerTime, never)
-		j.miss("the program went on committing new input; unless it has lost some, --break did not affect it")
+		j.miss("the program went on committing, so either it is losing input, or --break did not affect it")
 	} else if !j.HasInput() {
 		j.miss("the input had ended")
 	}
