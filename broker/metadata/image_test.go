@@ -105,11 +105,7 @@ func (s *imageMachine) ConfigureBroker(t *rapid.T) {
 	if s.set[key] = c.Value; c.Unset {
 		delete(s.set, key)
 	}
-	want := []NodeID{n}
-	if s.m.defaults == nil { // the first such record resolves the cluster's defaults
-		want = slices.Compact([]NodeID{ControllerStaticConfig, n})
-	}
-	if d := s.apply(t, c); !slices.Equal(d.BrokerConfigs, want) {
+	if d := s.apply(t, c); !slices.Equal(d.BrokerConfigs, []NodeID{n}) {
 		t.Fatalf("delta %+v", d)
 	}
 }
