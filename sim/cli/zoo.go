@@ -164,8 +164,10 @@ func (z *zooFlags) run(stdout io.Writer) error {
 		}
 	} else if z.checks.IsZero() {
 		for i, m := range mutants {
-			// The rules for a broker's decisions fail before any harm is done, and would hide the checkers that a mutant tests.
-			mutants[i].Blind = append(m.Blind, slices.DeleteFunc(replication.DecisionChecks(), m.Expected)...)
+			// Rehearsals and the rules for a broker's decisions fail before any harm is done, and would hide the checkers
+			// that a mutant tests.
+			early := append(replication.DecisionChecks(), replication.CheckRehearsal)
+			mutants[i].Blind = append(m.Blind, slices.DeleteFunc(early, m.Expected)...)
 		}
 	}
 	if z.exploreBudget > 0 {

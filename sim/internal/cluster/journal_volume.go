@@ -5,6 +5,7 @@ package cluster
 import (
 	"bytes"
 	"maps"
+	"math/rand/v2"
 	"path"
 	"slices"
 	"strconv"
@@ -88,9 +89,9 @@ func (p mountPoint) List(dir string) ([]string, error) {
 	return p.FS.List(dir)
 }
 
-// mountJournal adds the journal to the files of a data directory.
-func (m *Machine) mountJournal(dir job.Dir, data vfs.FS) vfs.FS {
-	volume := m.fileSystemOf(m.JournalVolume)
+// mountJournal adds the journal, which may be on volume, to the files of a data directory. names draws the name of a
+// new journal.
+func (m *Machine) mountJournal(dir job.Dir, data, volume vfs.FS, names *rand.Rand) vfs.FS {
 	if m.volumeHidden {
 		volume = mountPoint{volume}
 	}
@@ -98,7 +99,7 @@ func (m *Machine) mountJournal(dir job.Dir, data vfs.FS) vfs.FS {
 		Home:   DirPath(dir),
 		Open:   func(string) (vfs.FS, error) { return volume, nil }, // no marker has another path
 		Owner:  journaldir.Owner{Node: strconv.Itoa(int(m.NodeID())), Cluster: "sim", Directory: strconv.Itoa(int(dir))},
-		Random: m.cluster.Kernel.Stream("journal name", uint64(m.Index), m.Generation).Uint64,
+		Random: names.Uint64,
 	}
 	if m.usesJournalVolume {
 		cfg.VolumePath, cfg.Volume = journalVolumePath, volume

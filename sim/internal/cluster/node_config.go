@@ -196,7 +196,8 @@ func (m *Machine) NewFileSystem(dir job.Dir) *vfs.Cache {
 	m.DiskAt(dir).SetMaxOpen(m.cluster.MaxDescriptors() + 1)
 	fsys := m.fileSystemOf(m.DiskAt(dir))
 	if m.JournalVolume != nil {
-		fsys = m.mountJournal(dir, fsys)
+		names := m.cluster.Kernel.Stream("journal name", uint64(m.Index), m.Generation)
+		fsys = m.mountJournal(dir, fsys, m.fileSystemOf(m.JournalVolume), names)
 	}
 	return vfs.NewCache(fsys, m.cluster.MaxOpenFiles())
 }

@@ -96,8 +96,27 @@ func (l *Log) Verify(b record.Batch) (*StoredBatch, *Failure) {
 	if stored := l.verified[v]; stored != nil {
 		return stored, nil
 	}
-	stored := &StoredBatch{position: v.position, next: b.NextOffset()}
-	// Find the originals of the same leader epoch that together cover b's offsets.
+	stored, failure := l.findOriginals(b)
+	if failure != nil {
+		return nil, failure
+	}
+	stored.Rewritten = b.CRC() != stored.Originals[0].Bytes.CRC()
+	if f := stored.compareWithOriginal(b, l.Deletable); f != nil {
+		return nil, f
+	}
+	if f := l.checkRemovals(stored); f != nil {
+		return nil, f
+	}
+	if f := l.checkHorizon(stored, b); f != nil {
+		return nil, f
+	}
+	l.verified[v] = stored
+	return stored, nil
+}
+
+// findOriginals finds the originals of the same leader epoch that together cover b's offsets.
+func (l *Log) findOriginals(b record.Batch) (*StoredBatch, *Failure) {
+	stored := &StoredBatch{position: position{b.LeaderEpoch(), b.BaseOffset()}, next: b.NextOffset()}
 	for offset := stored.base; offset != stored.next; {
 		original := l.originals[position{stored.epoch, offset}]
 		// It is legal that no original begins at the start of an empty batch at or below Deletable: a
@@ -116,18 +135,6 @@ func (l *Log) Verify(b record.Batch) (*StoredBatch, *Failure) {
 		stored.Originals = append(stored.Originals, original)
 		offset = original.Bytes.NextOffset()
 	}
-
-	stored.Rewritten = b.CRC() != stored.Originals[0].Bytes.CRC()
-	if f := stored.compareWithOriginal(b, l.Deletable); f != nil {
-		return nil, f
-	}
-	if f := l.checkRemovals(stored); f != nil {
-		return nil, f
-	}
-	if f := l.checkHorizon(stored, b); f != nil {
-		return nil, f
-	}
-	l.verified[v] = stored
 	return stored, nil
 }
 

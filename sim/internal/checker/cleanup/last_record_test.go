@@ -46,3 +46,16 @@ func TestOnlyTheLastTombstoneMayStay(t *testing.T) {
 		t.Error("an earlier tombstone may stay too")
 	}
 }
+
+func TestAuditOfACopyLeavesTheModelAlone(t *testing.T) {
+	l, _ := commitTombstones(t, "a", "b")
+	if f := l.AuditCopy(0, []record.Batch{record.Gap(0, 1, 0)}, 0); f != nil {
+		t.Fatalf("the removal of the first tombstone: %v", f)
+	}
+	if l.committed[0].removed || l.Purged != 0 || len(l.verified) != 2 {
+		t.Errorf("the model has noted the removal: %+v", l)
+	}
+	if f := l.AuditCopy(0, []record.Batch{record.Gap(0, 2, 0)}, 0); f == nil || f.Check != CheckLastRecord {
+		t.Errorf("the removal of both tombstones: %v", f)
+	}
+}

@@ -92,6 +92,33 @@ func (l *Log) Audit(replica *Replica, clean record.Offset) *Failure {
 	return nil
 }
 
+// AuditCopy is Verify for each batch and then Audit, for a copy of a replica that the run will not use. It leaves the
+// model as it was, so the removals that the copy shows excuse nothing later.
+func (l *Log) AuditCopy(start record.Offset, batches []record.Batch, clean record.Offset) *Failure {
+	defer func(before Log) { *l = before }(*l)
+	replica := &Replica{Start: start}
+	for _, b := range batches {
+		version := batchVersion{position{b.LeaderEpoch(), b.BaseOffset()}, b.CRC()}
+		if l.verified[version] == nil {
+			found, failure := l.findOriginals(b)
+			if failure != nil {
+				return failure
+			}
+			// Undo what Verify notes, once Audit has seen it.
+			defer delete(l.verified, version)
+			for _, original := range found.Originals {
+				defer copy(original.Records, slices.Clone(original.Records))
+			}
+		}
+		stored, failure := l.Verify(b)
+		if failure != nil {
+			return failure
+		}
+		replica.Batches = append(replica.Batches, stored)
+	}
+	return l.Audit(replica, clean)
+}
+
 // MayNeedRecopy reports whether a follower whose log ends at end has a reason to discard the log and copy
 // it from the leader again. That requires that compaction has run. Then either the follower has not
 // received a tombstone or transaction marker that the leader may have purged, or it may have compacted a

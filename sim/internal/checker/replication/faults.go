@@ -24,6 +24,7 @@ func (c *faultTracker) ProcessExited(nodeIndex int) {
 	node.offsetsReplicas = nil
 	node.lastStatuses = node.lastStatuses[:0]
 	node.recovering = true
+	node.quorum = nil
 	for i := range node.dirs {
 		node.dirs[i].belowReserve = false
 	}

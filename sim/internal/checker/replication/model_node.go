@@ -19,6 +19,8 @@ type nodeState struct {
 	replicas     map[storage.LogID]*replicaState
 	lastStatuses []partition.Glance // of its partitions at the last Step
 
+	quorum *quorumModel // nil until the running process has recovered its first directory
+
 	offsetsReplicas []*replicaState // of __consumer_offsets, which the running process has opened
 	touched         []storage.LogID // since the last call of Touched
 

@@ -39,6 +39,11 @@ type lastStatus struct {
 	hashedAt      record.Offset // the log end at which producerHash was computed; -1 if that is outdated
 }
 
+// contradicts reports whether the live producer state had another hash at the log end offset end.
+func (s *lastStatus) contradicts(hash uint64, end record.Offset) bool {
+	return end == s.hashedAt && end > 0 && hash != s.producerHash
+}
+
 // processState is the part of a replica's state that ends with its process.
 type processState struct {
 	seenOpen        bool // the process has shown a status

@@ -18,6 +18,10 @@ type watermarkState struct {
 	durable  record.Offset // the last one that was synced, or lower
 }
 
+func (w watermarkState) isKeptBy(log *storage.RecoveredLog) bool {
+	return !w.required || log.HasWatermark && log.Watermark >= min(w.durable, log.View.End())
+}
+
 // watermarksOf returns the watermarks that a job saves, and whether it syncs them.
 func watermarksOf(j job.Job) (watermarks []storage.Watermark, synced bool) {
 	switch j := j.(type) {
@@ -62,9 +66,8 @@ func (c *jobChecker) noteSavedWatermarks(node *nodeState, result job.Result) {
 // checkRecoveredWatermark compares the watermark of a recovered log with the last one that was synced.
 func (c *recoveryChecker) checkRecoveredWatermark(replica *replicaState, log *storage.RecoveredLog) {
 	want, node := replica.watermark, replica.node
-	isKept := log.HasWatermark && log.Watermark >= min(want.durable, log.View.End())
 	mayBeSalvaged := node.volumeWasHidden || c.Exempt.Excuses(exempt.Node(node.id), exempt.CorruptFile, exempt.AlteredFiles)
-	if want.required && !isKept && !mayBeSalvaged {
+	if !want.isKeptBy(log) && !mayBeSalvaged {
 		c.Violate(checkWatermarkSurvives, "%s on node %d: recovered %d (saved: %t), want %d",
 			replica.name(), node.id, log.Watermark, log.HasWatermark, want.durable)
 	}
