@@ -98,9 +98,9 @@ test-harm: build ## the promises alone must kill a mutant for each kind of harm 
 test-lab: ## the exercises of docs/simulation/lab.md
 	@$(call again,$(GOTEST) -count=1 -timeout 30m ./sim/lab)
 
-test-mutants: build ## a sample of make zoo (CI_ZOO) and of make mutate
+test-mutants: build ## a sample of make zoo (CI_ZOO), and the mutants of the lines that have changed since the latest release
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
-	@$(call again,bin/pawlsim mutate --changes 40 --least 40)
+	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 150 --seeds 6 --power-cuts 1 --jobs 1 --time 30m --least 40)
 
 check: vet staticcheck ## all static checks of the product and the system tests
 

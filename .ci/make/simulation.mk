@@ -47,7 +47,7 @@ compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (
 zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
 	@$(call again,bin/pawlsim zoo)
 
-mutate: build ## mutation testing of the whole core (many hours; resumes if interrupted)
+mutate: build ## mutation testing of the whole core (days; resumes if interrupted)
 	@$(call again,bin/pawlsim mutate)
 
 maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)

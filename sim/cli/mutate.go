@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
-	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -20,6 +20,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/sim/cli/internal/change"
+	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
 	"github.com/pawlbroker/pawl/sim/mutate"
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
@@ -28,26 +30,29 @@ import (
 //
 // A mutant, also called a change, is a generated change to one expression of the broker. A run reaches a
 // mutant if the mutant would alter the result of that expression during the run. A mutant is killed if a run
-// with it fails, either in a checker of the simulator or in an assertion of the broker. The command has four
-// steps:
+// or a test with it fails. The command has these steps:
 //
-//   - prepare builds one simulator binary that contains every mutant, each behind a switch.
-//   - runBaseline runs seeds with all switches off, and notes which mutants each seed reaches.
-//   - tryMutants runs each mutant with a few of the seeds that reach it.
-//   - print lists the mutants that survived, and the percentage that was killed.
+//   - load finds the mutants, and build compiles one simulator binary that contains them all, each behind a switch.
+//   - runBaseline runs seeds and power cuts with all switches off, and notes which mutants each reaches.
+//   - tryMutants runs each mutant with a few of the seeds that reach it, then with power cuts, and then with the
+//     tests of its package (mutate_package_tests.go), until it is killed.
+//   - printMutants lists the mutants that were not killed, and the percentage that was.
 //
 // Worker processes execute the runs. A probe (probe.go) is the request for one run, and then its result.
 
 // mutateFlags holds the flags of pawlsim mutate.
 type mutateFlags struct {
-	packages   []string
-	seeds      int
-	timeLimit  time.Duration
-	maxMutants int
-	minScore   int
-	jobs       int
-	root       string
-	dir        string
+	packages      []string
+	since         string
+	baselineSeeds int
+	seeds         int
+	powerCuts     int
+	timeLimit     time.Duration
+	maxMutants    int
+	minScore      int
+	jobs          int
+	root          string
+	dir           string
 }
 
 func mutateCommand() *cobra.Command {
@@ -55,18 +60,21 @@ func mutateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mutate",
 		Short: "Run mutation testing and list the surviving mutants",
-		Long: "Generate small changes to the broker and list those that no run detects. Requires\n" +
-			"the source tree and the Go toolchain. Results are cached, so an interrupted run\n" +
-			"resumes if the code has not changed.",
-		Example: "  pawlsim mutate --time 10m --packages broker/replica,broker/producer",
+		Long: "Generate small changes to the broker and list those that no seed, power cut or test of\n" +
+			"their package detects. Requires the source tree and the Go toolchain. The results of\n" +
+			"simulations are cached, so an interrupted run resumes if the code has not changed.",
+		Example: "  pawlsim mutate --since HEAD~3\n  pawlsim mutate --time 10m --packages broker/replica,broker/producer",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return m.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&m.packages, "packages", mutate.Packages(), "packages to mutate")
+	f.StringSliceVar(&m.packages, "packages", nil, "packages to mutate; by default all simulated ones")
+	f.StringVar(&m.since, "since", "", "mutate only the lines that differ from this `commit`")
+	f.IntVar(&m.baselineSeeds, "baseline-seeds", 600, "number of seeds among which to find those that reach each mutant")
 	f.IntVar(&m.seeds, "seeds", 40, "number of seeds to try per mutant")
+	f.IntVar(&m.powerCuts, "power-cuts", 4, "number of power cuts to try per mutant that survives the seeds")
 	f.DurationVar(&m.timeLimit, "time", 0, "start no new mutant after this time; 0 is no limit")
-	f.IntVar(&m.maxMutants, "changes", 0, "number of reached mutants to try; 0 is all")
+	f.IntVar(&m.maxMutants, "changes", 0, "number of mutants to try; 0 is all")
 	f.IntVar(&m.minScore, "least", 0, "exit with status 1 if the mutation score is below this percentage")
 	f.IntVar(&m.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.StringVar(&m.root, "root", ".", "module root directory")
@@ -74,32 +82,51 @@ func mutateCommand() *cobra.Command {
 	return cmd
 }
 
-// run builds the simulator, finds out which seeds reach which mutants, tries those mutants, and
+// run builds the simulator, finds out which runs reach which mutants, tries those mutants, and
 // prints the score.
-func (m *mutateFlags) run(stdout, stderr io.Writer) error {
-	for _, p := range m.packages {
-		if !slices.Contains(mutate.Packages(), p) {
-			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(mutate.Packages(), ", "))
-		}
+func (m *mutateFlags) run(stdout, stderr io.Writer) (err error) {
+	if m.seeds < 1 || m.powerCuts < 1 || m.baselineSeeds < 1 || m.jobs < 1 {
+		return fmt.Errorf("%w: --seeds, --power-cuts, --baseline-seeds and --jobs must be positive", errUsage)
 	}
 	r := mutationRun{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
-	if err := r.prepare(); err != nil {
+	if r.root, err = filepath.Abs(r.root); err != nil {
+		return err
+	}
+	if r.dir, err = filepath.Abs(r.dir); err != nil {
+		return err
+	}
+	if err := r.load(); err != nil {
+		return err
+	}
+	if len(r.selected) == 0 {
+		fmt.Fprintln(stdout, "nothing was tested: the selected lines of simulated code have no mutants")
+		return nil
+	}
+	defer os.RemoveAll(r.scratchDir())
+	if err := r.build(); err != nil {
 		return err
 	}
 	defer r.close()
-	err := r.runBaseline()
-	if err == nil {
+	if err = r.runBaseline(); err == nil {
 		err = r.tryMutants()
 	}
 	r.progress.clear()
 	if err != nil {
 		return err
 	}
-	if score := r.print(stdout); score < m.minScore {
-		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.minScore)
-		return errRunFailed
+	for _, name := range r.failingBaselines {
+		fmt.Fprintf(stdout, "%s fails without a mutant, and was not used\n", name)
 	}
-	return nil
+	total := printMutants(stdout, r.selected)
+	switch score, ok := total.score(); {
+	case score >= m.minScore:
+		return nil
+	case ok:
+		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.minScore)
+	default:
+		fmt.Fprintf(stderr, "pawlsim: no mutant was killed or survived, so there is no score; want %d%%\n", m.minScore)
+	}
+	return errRunFailed
 }
 
 // mutationRun is one invocation of pawlsim mutate. It appends each probe's result to a
@@ -107,52 +134,135 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) error {
 type mutationRun struct {
 	mutateFlags
 	start    time.Time
-	mutants  []mutantState // indexed by mutant number minus 1
+	source   *mutate.Source
+	mutants  []mutantState                            // those in the binary, indexed by mutant number minus 1
+	selected []*mutantState                           // by --packages and --since
+	tests    map[string]func() (*packageTests, error) // by package; the first call builds and runs them
 	workers  []*probeWorker
 	progress *progress
 
-	mu       sync.Mutex
-	cache    *os.File // the result cache
-	baseline []probe  // runs without a mutant
+	mu               sync.Mutex
+	cache            *os.File                 // the result cache
+	baseline         map[runID]*probe         // runs without a mutant
+	passing          [mutationStages][]*probe // those of this invocation that pass
+	failingBaselines []string                 // names the runs and tests that fail without a mutant
 }
+
+// mutationStage is a kind of simulation with which mutants are tried.
+type mutationStage int
+
+const (
+	seedStage mutationStage = iota
+	powerCutStage
+	mutationStages // the number of stages
+)
+
+// runID identifies the simulation of a probe, apart from its mutant.
+type runID struct {
+	seed     uint64
+	powerCut string
+}
+
+func (p *probe) id() runID { return runID{p.Seed, p.PowerCut} }
+
+func (id runID) stage() mutationStage {
+	if id.powerCut != "" {
+		return powerCutStage
+	}
+	return seedStage
+}
+
+func (id runID) String() string { return cmp.Or(id.powerCut, fmt.Sprintf("seed %d", id.seed)) }
 
 // mutantState holds the results of one mutant so far.
 type mutantState struct {
 	mutate.Mutant
-	number      int
-	triedSeeds  []uint64 // seeds that were tried
-	byChecker   string   // the checker that killed it
-	byAssertion string   // the assertion or panic that detected it
+	number  int
+	outcome mutantOutcome
+	tried   [mutationStages][]runID
+	tests   int  // how many were tried
+	stalled bool // a simulation did not finish, so no other is tried
 }
 
-// prepare builds the simulator with all mutants, and loads the cached results.
-func (r *mutationRun) prepare() (err error) {
-	if r.root, err = filepath.Abs(r.root); err != nil {
-		return err
-	}
-	if r.dir, err = filepath.Abs(r.dir); err != nil {
-		return err
-	}
-	rewritten := filepath.Join(r.dir, "_overlay") // go ignores directories that begin with _
-	if err := os.MkdirAll(rewritten, 0o755); err != nil {
-		return err
-	}
-	defer os.RemoveAll(rewritten)
-	// Instrument every package, not only the selected ones, so that the binary and its cached
-	// results do not depend on --packages. The rewritten sources reach the build through the
-	// overlay.
-	mutants, overlay, err := mutate.Rewrite(r.root, rewritten, mutate.Packages())
+// scratchDir holds rewritten sources and test binaries. The toolchain ignores directories that begin with _.
+func (r *mutationRun) scratchDir() string { return filepath.Join(r.dir, "_scratch") }
+
+// load finds the mutants, and selects those that the flags ask for. Without --since it loads every package, so that the
+// binary and its cached results do not depend on --packages.
+func (r *mutationRun) load() error {
+	pkgs, err := mutate.Packages(r.root)
 	if err != nil {
 		return err
 	}
-	for i, m := range mutants {
-		r.mutants = append(r.mutants, mutantState{Mutant: m, number: i + 1})
+	for _, p := range r.packages {
+		if !slices.Contains(pkgs, p) {
+			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(pkgs, ", "))
+		}
 	}
-	binary := filepath.Join(r.dir, "pawlsim.exe")
-	if err := buildSimulator(r.root, binary, "-trimpath", "-buildvcs=false", "-overlay", overlay); err != nil {
+	var changed map[string]map[int]bool
+	if r.since != "" {
+		if changed, err = change.Lines(r.root, r.since); err != nil {
+			return fmt.Errorf("%w: --since: %w", errUsage, err)
+		}
+		changedPackages := map[string]bool{}
+		for file := range changed {
+			changedPackages[path.Dir(file)] = true
+		}
+		pkgs = slices.DeleteFunc(pkgs, func(p string) bool { return !changedPackages[p] })
+	}
+	r.source, err = mutate.Load(r.root, r.scratchDir(), pkgs, func(file string) bool { return r.since == "" || changed[file] != nil })
+	if err != nil {
 		return err
 	}
-	for range max(1, r.jobs) {
+	r.mutants = make([]mutantState, len(r.source.Mutants))
+	for i, m := range r.source.Mutants {
+		r.mutants[i] = mutantState{Mutant: m, number: i + 1}
+		inPackages := len(r.packages) == 0 || slices.Contains(r.packages, m.Package())
+		if inPackages && (r.since == "" || anyIn(m.Lines, changed[m.File])) {
+			r.selected = append(r.selected, &r.mutants[i])
+		}
+	}
+	r.tests = map[string]func() (*packageTests, error){}
+	for _, pkg := range pkgs {
+		r.tests[pkg] = sync.OnceValues(func() (*packageTests, error) { return r.loadTests(pkg) })
+	}
+	return nil
+}
+
+func anyIn(lines mutate.Lines, set map[int]bool) bool {
+	for line := lines.From; line < lines.End; line++ {
+		if set[line] {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *mutationRun) loadTests(pkg string) (*packageTests, error) {
+	tests, err := loadPackageTests(r.source, r.root, pkg, r.scratchDir())
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range tests.failing {
+		r.failingBaselines = append(r.failingBaselines, name+" of "+pkg)
+	}
+	return tests, nil
+}
+
+// build compiles the simulator with the mutants, and loads the cached results.
+func (r *mutationRun) build() error {
+	binary := filepath.Join(r.dir, "pawlsim.exe")
+	if err := r.source.Build("cmd/pawlsim", binary); err != nil {
+		return err
+	}
+	for i, m := range r.source.Mutants {
+		if m.Invalid {
+			r.mutants[i].outcome = invalid
+		}
+	}
+	for range r.jobs {
 		r.workers = append(r.workers, &probeWorker{binary: binary})
 	}
 	return r.openCache(binary)
@@ -168,6 +278,7 @@ func (r *mutationRun) openCache(binary string) error {
 	if r.cache, err = os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
 		return err
 	}
+	r.baseline = map[runID]*probe{}
 	in := json.NewDecoder(r.cache)
 	for {
 		var p probe
@@ -190,18 +301,29 @@ func (r *mutationRun) close() {
 // record applies the result of a probe. Mutant 0 means a baseline run.
 func (r *mutationRun) record(p *probe) {
 	if p.Mutant == 0 {
-		r.baseline = append(r.baseline, *p)
+		r.baseline[p.id()] = p
 		return
 	}
-	m := &r.mutants[p.Mutant-1]
-	m.triedSeeds = append(m.triedSeeds, p.Seed)
-	m.byAssertion = cmp.Or(m.byAssertion, p.Assertion)
-	// p.Check is empty if the run passed.
-	if zoo.IsInternalCheck(p.Check) {
-		m.byAssertion = cmp.Or(m.byAssertion, p.Check)
-	} else {
-		m.byChecker = cmp.Or(m.byChecker, p.Check)
+	m, stage := &r.mutants[p.Mutant-1], p.id().stage()
+	m.tried[stage] = append(m.tried[stage], p.id())
+	m.stalled = m.stalled || p.Check == overLimitCheck
+	m.outcome = max(m.outcome, p.outcome())
+}
+
+// outcome returns what a probe's result shows about its mutant.
+func (p *probe) outcome() mutantOutcome {
+	byChecker := p.Check != "" && !zoo.IsInternalCheck(p.Check)
+	switch {
+	case p.Check == overLimitCheck:
+		return unfinished
+	case byChecker && p.PowerCut != "":
+		return killedByPowerCut
+	case byChecker:
+		return killedBySeed
+	case p.Check != "" || p.Assertion != "":
+		return killedByAssertion
 	}
+	return survived
 }
 
 // runProbe runs a probe on a worker, and records and caches its result.
@@ -242,32 +364,39 @@ func (r *mutationRun) parallel(n int, unit string, do func(worker *probeWorker, 
 	return errors.Join(errs...)
 }
 
-// Seeds 1 to baselineSeeds are run without a mutant, to find those that pass and the
-// mutants that they reach. baselineLimitMS is the time limit of each.
-const (
-	baselineSeeds   = 600
-	baselineLimitMS = 600_000
-)
+// baselineLimitMS is the time limit of a run without a mutant.
+const baselineLimitMS = 600_000
 
-// runBaseline runs the baseline seeds that are not cached yet. It keeps only the runs that pass,
-// since the failure of another would say nothing about a mutant.
+// runBaseline runs the seeds and the sample of power cuts without a mutant, unless they are cached. It keeps only the
+// runs that pass, since the failure of another would say nothing about a mutant.
 func (r *mutationRun) runBaseline() error {
-	done := map[uint64]bool{}
-	for _, run := range r.baseline {
-		done[run.Seed] = true
+	cuts, err := incident.SelectPowerCuts([]string{incident.PowerCuts + "/sample"})
+	if err != nil {
+		return err
 	}
-	err := r.parallel(baselineSeeds, "seeds", func(worker *probeWorker, i int) error {
-		if seed := uint64(i) + 1; !done[seed] {
-			return r.runProbe(worker, probe{Seed: seed, LimitMS: baselineLimitMS})
+	var runs []probe
+	for i := range r.baselineSeeds {
+		runs = append(runs, probe{Seed: uint64(i) + 1, LimitMS: baselineLimitMS})
+	}
+	for _, cut := range cuts {
+		runs = append(runs, probe{Seed: 1, Scenario: cut.Scenario(), PowerCut: cut.Name(), LimitMS: baselineLimitMS})
+	}
+	missing := slices.DeleteFunc(slices.Clone(runs), func(p probe) bool { return r.baseline[p.id()] != nil })
+	err = r.parallel(len(missing), "runs", func(worker *probeWorker, i int) error { return r.runProbe(worker, missing[i]) })
+	if err != nil {
+		return err
+	}
+	for _, p := range runs {
+		if run, stage := r.baseline[p.id()], p.id().stage(); run.outcome() == survived {
+			r.passing[stage] = append(r.passing[stage], run)
+		} else {
+			r.failingBaselines = append(r.failingBaselines, p.id().String())
 		}
-		return nil
-	})
-	r.baseline = slices.DeleteFunc(r.baseline, func(p probe) bool { return p.Check != "" })
-	slices.SortFunc(r.baseline, func(a, b probe) int { return cmp.Compare(a.Seed, b.Seed) })
-	return err
+	}
+	return nil
 }
 
-// tryMutants tries the reached mutants in pseudo-random order, so that those tried within a time
+// tryMutants tries the selected mutants in pseudo-random order, so that those tried within a time
 // limit are a representative sample.
 func (r *mutationRun) tryMutants() error {
 	rank := func(m *mutantState) uint64 {
@@ -275,7 +404,12 @@ func (r *mutationRun) tryMutants() error {
 		_, _ = io.WriteString(sum, m.Key())
 		return sum.Sum64()
 	}
-	chosen := slices.DeleteFunc(r.selectedMutants(), func(m *mutantState) bool { return len(r.reachingRuns(m)) == 0 })
+	chosen := slices.DeleteFunc(slices.Clone(r.selected), func(m *mutantState) bool { return m.outcome == invalid })
+	for _, m := range chosen {
+		if m.outcome == survived { // according to the cache, which lacks the tests
+			m.outcome = notTried
+		}
+	}
 	slices.SortFunc(chosen, func(a, b *mutantState) int { return cmp.Compare(rank(a), rank(b)) })
 	if r.maxMutants > 0 {
 		chosen = chosen[:min(r.maxMutants, len(chosen))]
@@ -288,110 +422,47 @@ func (r *mutationRun) tryMutants() error {
 	})
 }
 
-// selectedMutants returns the mutants of the selected packages.
-func (r *mutationRun) selectedMutants() []*mutantState {
-	var out []*mutantState
-	for i := range r.mutants {
-		if m := &r.mutants[i]; slices.Contains(r.packages, m.Package()) {
-			out = append(out, m)
+// tryMutant takes a mutant through the stages, for as long as it survives.
+func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
+	m.outcome = max(m.outcome, unreached)
+	for stage := range mutationStages {
+		if len(m.tried[stage]) > 0 { // by an earlier invocation
+			m.outcome = max(m.outcome, survived)
+		}
+		if err := r.simulate(worker, m, stage); err != nil {
+			return err
+		}
+		if m.outcome > survived {
+			return nil
 		}
 	}
-	return out
+	tests, err := r.tests[m.Package()]()
+	if err != nil {
+		return err
+	}
+	return tests.try(m)
 }
 
-// tryMutant tries seeds on a mutant until a checker kills it. It prefers short runs that
+// simulate tries the runs of a stage on a mutant until a checker kills it. It prefers short runs that
 // reach the mutant often.
-func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
-	runs := r.reachingRuns(m)
+func (r *mutationRun) simulate(worker *probeWorker, m *mutantState, stage mutationStage) error {
+	runs := slices.DeleteFunc(slices.Clone(r.passing[stage]), func(run *probe) bool {
+		return run.ReachCounts[m.number] == 0 || slices.Contains(m.tried[stage], run.id())
+	})
 	// Sort by ascending Events/ReachCounts, cross-multiplied to stay in integers.
 	slices.SortStableFunc(runs, func(a, b *probe) int {
 		return cmp.Compare(a.Events*int64(b.ReachCounts[m.number]), b.Events*int64(a.ReachCounts[m.number]))
 	})
+	maxRuns := [mutationStages]int{seedStage: r.seeds, powerCutStage: r.powerCuts}[stage]
 	for _, run := range runs {
-		if m.byChecker != "" || len(m.triedSeeds) >= r.seeds {
+		if m.outcome > killedByAssertion || m.stalled || len(m.tried[stage]) >= maxRuns {
 			break
 		}
-		if slices.Contains(m.triedSeeds, run.Seed) {
-			continue
-		}
-		// The limit, two seconds plus five times the baseline's CPU time, stops a mutant that
-		// loops.
-		if err := r.runProbe(worker, probe{Mutant: m.number, Seed: run.Seed, LimitMS: 2000 + 5*run.CPUMS}); err != nil {
+		// The limit, two seconds plus five times the baseline's CPU time, stops a mutant that loops.
+		p := probe{Mutant: m.number, Seed: run.Seed, Scenario: run.Scenario, PowerCut: run.PowerCut, LimitMS: 2000 + 5*run.CPUMS}
+		if err := r.runProbe(worker, p); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// reachingRuns returns the baseline runs in which the mutant would change the result of its expression.
-func (r *mutationRun) reachingRuns(m *mutantState) []*probe {
-	var out []*probe
-	for i := range r.baseline {
-		if run := &r.baseline[i]; run.ReachCounts[m.number] > 0 {
-			out = append(out, run)
-		}
-	}
-	return out
-}
-
-// mutantCounts counts mutants by outcome.
-type mutantCounts struct{ all, reached, tried, byChecker, byAssertion, survived int }
-
-func (t *mutantCounts) add(m *mutantState, reached bool) {
-	t.all++
-	if reached {
-		t.reached++
-	}
-	switch {
-	case len(m.triedSeeds) == 0:
-		return
-	case m.byChecker != "":
-		t.byChecker++
-	case m.byAssertion != "":
-		t.byAssertion++
-	default:
-		t.survived++
-	}
-	t.tried++
-}
-
-// score returns the percentage of tried mutants that a checker or an assertion killed.
-func (t *mutantCounts) score() int { return 100 * (t.tried - t.survived) / max(1, t.tried) }
-
-// print lists the survivors and each package's totals. It returns the overall score.
-func (r *mutationRun) print(w io.Writer) int {
-	byPackage := map[string]*mutantCounts{"all": {}}
-	for _, m := range r.selectedMutants() {
-		if byPackage[m.Package()] == nil {
-			byPackage[m.Package()] = &mutantCounts{}
-		}
-		reached := len(r.reachingRuns(m)) > 0
-		byPackage[m.Package()].add(m, reached)
-		byPackage["all"].add(m, reached)
-		if len(m.triedSeeds) > 0 && m.byChecker == "" && m.byAssertion == "" {
-			fmt.Fprintf(w, "%s:%d: %s: %s; %d seeds\n", m.File, m.Line, m.Func, m.Change, len(m.triedSeeds))
-		}
-	}
-	r.printUnreached(w)
-	fmt.Fprintf(w, "%-22s %8s %8s %8s %8s %8s %8s %8s\n", "", "mutants", "reached", "tried", "checker", "assert", "survived", "score")
-	for _, name := range slices.Sorted(maps.Keys(byPackage)) {
-		t := byPackage[name]
-		fmt.Fprintf(w, "%-22s %8d %8d %8d %8d %8d %8d %7d%%\n", name, t.all, t.reached, t.tried, t.byChecker, t.byAssertion, t.survived, t.score())
-	}
-	return byPackage["all"].score()
-}
-
-// printUnreached lists the functions in which no run reaches any mutant.
-func (r *mutationRun) printUnreached(w io.Writer) {
-	mutants, reached := map[string]int{}, map[string]bool{}
-	for _, m := range r.selectedMutants() {
-		name := m.File + ": " + m.Func
-		mutants[name]++
-		reached[name] = reached[name] || len(r.reachingRuns(m)) > 0
-	}
-	for _, name := range slices.Sorted(maps.Keys(mutants)) {
-		if !reached[name] {
-			fmt.Fprintf(w, "%s: not reached by any run; %d mutants\n", name, mutants[name])
-		}
-	}
 }

@@ -1,11 +1,18 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/pawlbroker/pawl/sim/mutate"
+	"github.com/pawlbroker/pawl/sim/mutate/lever"
 )
 
 func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
@@ -28,24 +35,109 @@ func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
 	h.close()
 	for range 2 { // the second time nothing is cut short
 		h = begin()
-		if len(h.baseline) != 1 || len(h.mutants[0].triedSeeds) != 0 || h.mutants[1].byChecker != "linearizable" {
+		if len(h.baseline) != 1 || h.mutants[0].outcome != notTried || h.mutants[1].outcome != killedBySeed {
 			t.Fatalf("it has %+v, and %+v", h.baseline, h.mutants)
 		}
 		h.close()
 	}
 }
 
-func TestAMutantThatOnlyAnAssertionSeesIsNotSeenFromOutside(t *testing.T) {
-	h := mutationRun{mutants: []mutantState{{Mutant: mutate.Mutant{File: "broker/replica/isr.go"}}}}
-	h.record(&probe{Mutant: 1, Seed: 1, Assertion: "replica: high watermark above the synced offset"})
-	h.record(&probe{Mutant: 1, Seed: 2, Check: "no panic"})
-	var sum mutantCounts
-	if sum.add(&h.mutants[0], true); sum != (mutantCounts{all: 1, reached: 1, tried: 1, byAssertion: 1}) {
-		t.Errorf("from inside: %+v", sum)
+func TestStrongestResultDecidesAMutant(t *testing.T) {
+	r := mutationRun{mutants: make([]mutantState, 1)}
+	for _, step := range []struct {
+		result probe
+		want   mutantOutcome
+	}{
+		{probe{}, survived},
+		{probe{Check: overLimitCheck}, unfinished},
+		{probe{}, unfinished},
+		{probe{Assertion: "replica: high watermark above the synced offset"}, killedByAssertion},
+		{probe{Check: "no panic"}, killedByAssertion},
+		{probe{Check: "linearizable", PowerCut: "power-cut/three/late,late,late"}, killedByPowerCut},
+		{probe{Check: "linearizable"}, killedBySeed},
+	} {
+		step.result.Mutant = 1
+		r.record(&step.result)
+		if got := r.mutants[0].outcome; got != step.want {
+			t.Fatalf("after %+v: got outcome %d, want %d", step.result, got, step.want)
+		}
 	}
-	h.record(&probe{Mutant: 1, Seed: 3, Check: "linearizable"})
-	sum = mutantCounts{}
-	if sum.add(&h.mutants[0], true); sum != (mutantCounts{all: 1, reached: 1, tried: 1, byChecker: 1}) {
-		t.Errorf("from outside: %+v", sum)
+}
+
+func TestUndecidedMutantsAreNeitherKilledNorAlive(t *testing.T) {
+	var mutants []*mutantState
+	for _, outcome := range []mutantOutcome{invalid, unfinished, unreached, notTried, survived, killedByTest} {
+		mutants = append(mutants, &mutantState{Mutant: mutate.Mutant{File: "broker/a.go"}, outcome: outcome})
+	}
+	var out strings.Builder
+	total := printMutants(&out, mutants)
+	if score, _ := total.score(); score != 50 {
+		t.Errorf("the score is %d, want 50", score)
+	}
+	for _, want := range []string{"; does not compile\n", "; a run did not finish\n", "; not reached\n", "; survived ("} {
+		if strings.Count(out.String(), want) != 1 {
+			t.Errorf("want %q once in:\n%s", want, out.String())
+		}
+	}
+	undecided := printMutants(io.Discard, mutants[:4])
+	if score, ok := undecided.score(); ok {
+		t.Errorf("undecided mutants have the score %d", score)
+	}
+}
+
+func TestMutateRejectsWrongFlags(t *testing.T) {
+	for _, flags := range []string{"--seeds 0", "--power-cuts 0", "--baseline-seeds 0", "--jobs 0", "--packages sim", "--since no-such-commit"} {
+		cmd := mutateCommand()
+		cmd.SetArgs(strings.Fields("--root ../.. " + flags))
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		if err := cmd.Execute(); !errors.Is(err, errUsage) {
+			t.Errorf("%s: got %v", flags, err)
+		}
+	}
+}
+
+func TestPackageTestsDecideTheSurvivorsOfSimulations(t *testing.T) {
+	const pkg = "sim/mutate/testdata/tested"
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	source, err := mutate.Load(root, dir, []string{pkg}, func(string) bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := source.Build(pkg, filepath.Join(dir, "tested.exe")); err != nil {
+		t.Fatal(err)
+	}
+	tests, err := loadPackageTests(source, root, pkg, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(tests.failing, []string{"TestThatAlwaysFails"}) {
+		t.Errorf("failing without a mutant: %v", tests.failing)
+	}
+	r := mutationRun{tests: map[string]func() (*packageTests, error){pkg: func() (*packageTests, error) { return tests, nil }}}
+	want := map[string]mutantOutcome{"checked": killedByTest, "unchecked": survived, "unused": unreached}
+	for i, mutant := range source.Mutants {
+		if mutant.Func == "wait" {
+			// The mutant blocks forever, so any limit gives the same result.
+			got, err := tests.run("TestWait", 100*time.Millisecond, fmt.Sprintf("%s=%d", lever.MutantVariable, i+1))
+			if err != nil || got != unfinished {
+				t.Errorf("%s: got outcome %d and error %v", mutant.Key(), got, err)
+			}
+			continue
+		}
+		m := &mutantState{Mutant: mutant, number: i + 1}
+		if err := r.tryMutant(nil, m); err != nil {
+			t.Fatal(err)
+		}
+		if m.outcome != want[m.Func] {
+			t.Errorf("%s: got outcome %d, want %d", m.Key(), m.outcome, want[m.Func])
+		}
+	}
+	if len(source.Mutants) != len(want)+1 {
+		t.Errorf("want one mutant in each function, got %+v", source.Mutants)
 	}
 }

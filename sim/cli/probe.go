@@ -37,6 +37,7 @@ type probe struct {
 	Scenario  string `json:"scenario,omitempty"`  // the text of a scenario file, or empty for the seed's default run
 	Faults    string `json:"faults,omitempty"`    // forced, on nodes with journal volumes; empty for those that the seed draws
 	Sequence  bool   `json:"sequence,omitempty"`  // Scenario is the sequence of Seed, whose clients must resume
+	PowerCut  string `json:"power_cut,omitempty"` // the name of the incident that Scenario describes, if it is a power cut
 	LimitMS   int64  `json:"limit_ms"`            // CPU time limit
 	Check     string `json:"check,omitempty"`     // the check that failed
 	Assertion string `json:"assertion,omitempty"` // the first assertion that failed
@@ -68,6 +69,7 @@ func (p *probe) plan() (plan.Plan, error) {
 }
 
 func (p *probe) run() error {
+	lever.Set(0) // the previous probe's mutant must not change the plan
 	planned, err := p.plan()
 	if err != nil {
 		return err
@@ -83,26 +85,30 @@ func (p *probe) run() error {
 	p.CPUMS = (cpu() - start).Milliseconds()
 	p.Events = r.Events
 	p.Assertion = lever.Failed()
-	if r.Violation != nil {
-		p.Check = r.Violation.Check
-	} else if p.Sequence {
-		p.Check = incident.Sequence(p.Seed).NewResult(p.Seed, sim.OK, "", r.Measurements).Check
-	}
 	if p.Mutant == 0 {
 		for _, n := range lever.Asked() {
 			p.ReachCounts = append(p.ReachCounts, byte(bits.Len32(n)))
 		}
 	}
+	lever.Set(0) // nor may this one change how the run is judged
+	if r.Violation != nil {
+		p.Check = r.Violation.Check
+	} else if p.Sequence {
+		p.Check = incident.Sequence(p.Seed).NewResult(p.Seed, sim.OK, "", r.Measurements).Check
+	} else if p.PowerCut != "" {
+		cuts, err := incident.SelectPowerCuts([]string{p.PowerCut})
+		if err != nil {
+			return err
+		}
+		p.Check = cuts[0].NewResult(p.Seed, sim.OK, "", r.Measurements).Check
+	}
 	return nil
 }
 
-// probeMemoryLimit is the memory limit of a probe process, in bytes.
-const probeMemoryLimit = 2 << 30
-
 // exitIfOverLimits exits the process if a probe exceeds its CPU time or memory limit.
 func exitIfOverLimits(limit time.Duration, done <-chan struct{}) {
-	if exceedsLimits(limit, probeMemoryLimit, done) {
-		os.Exit(overLimitStatus)
+	if exceedsLimits(limit, lever.MemoryLimit, done) {
+		os.Exit(lever.OverLimitStatus)
 	}
 }
 
@@ -167,7 +173,7 @@ func (w *probeWorker) run(p *probe) error {
 	_ = w.cmd.Wait() // ProcessState has the details
 	state := w.cmd.ProcessState
 	w.cmd = nil
-	if status := state.ExitCode(); status != overLimitStatus && status != fatalErrorStatus {
+	if status := state.ExitCode(); status != lever.OverLimitStatus && status != fatalErrorStatus {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
 	p.Check = overLimitCheck
@@ -199,8 +205,5 @@ func (w *probeWorker) close() {
 	}
 }
 
-// The exit statuses of a worker that mean that the mutant was detected. Any other is an error of the worker.
-const (
-	fatalErrorStatus = 2 // from the Go runtime, as after a stack overflow
-	overLimitStatus  = 3
-)
+// fatalErrorStatus is the exit status of the Go runtime, as after a stack overflow.
+const fatalErrorStatus = 2

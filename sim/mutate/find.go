@@ -21,6 +21,7 @@ type finder struct {
 	text           []byte
 	fileName       string            // file name, relative to the module
 	funcName       string            // name of the function being visited
+	funcLines      Lines             // of that function
 	stack          []ast.Node        // ancestors of the current node
 	terminating    map[ast.Stmt]bool // statements that end their function
 	earlierMutants int               // number of mutants in earlier files
@@ -33,7 +34,7 @@ func (f *finder) visitFile(file *ast.File) {
 	f.terminating = map[ast.Stmt]bool{}
 	for _, d := range file.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && !isDiagnosticFunc(fn) {
-			f.funcName = qualifiedName(fn)
+			f.funcName, f.funcLines = qualifiedName(fn), f.lines(fn)
 			ast.Inspect(fn, f.visit)
 		}
 	}
@@ -415,9 +416,13 @@ func (f *finder) isVariable(e ast.Expr) bool {
 // addMutant registers a mutant and returns its number, as text for the inserted code. Numbers start at 1 and run
 // through all files.
 func (f *finder) addMutant(n ast.Node, format string, args ...any) string {
-	m := Mutant{File: f.fileName, Line: f.pkg.Fset.Position(n.Pos()).Line, Func: f.funcName, Change: fmt.Sprintf(format, args...)}
+	m := Mutant{File: f.fileName, Lines: f.lines(n), Func: f.funcName, Change: fmt.Sprintf(format, args...), funcLines: f.funcLines}
 	f.found = append(f.found, m)
 	return fmt.Sprint(f.earlierMutants + len(f.found))
+}
+
+func (f *finder) lines(n ast.Node) Lines {
+	return Lines{f.pkg.Fset.Position(n.Pos()).Line, f.pkg.Fset.Position(n.End()).Line + 1}
 }
 
 func (f *finder) offset(p token.Pos) int { return f.pkg.Fset.Position(p).Offset }

@@ -11,85 +11,85 @@ package mutate
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"go/token"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/tools/go/packages"
 
 	"github.com/pawlbroker/pawl/sim/mutate/lever"
 )
 
-const module = "github.com/pawlbroker/pawl/"
-
-// Packages returns the packages that can be mutated: the deterministic core, except for monitoring,
-// prediction and the compression codecs.
-func Packages() []string {
-	return strings.Fields(`
-		broker broker/controller broker/fetcher broker/forward broker/gate broker/group
-		broker/group/assignor broker/group/internal/reconcile broker/membership broker/metadata broker/metalog
-		broker/office broker/partition broker/producer broker/quorum broker/replica broker/session broker/survivor
-		broker/transport broker/wire
-		broker/partition/internal/cleaning broker/partition/internal/local broker/partition/internal/move
-		broker/partition/internal/repair
-		broker/group/internal/classic broker/group/internal/consumer broker/group/internal/format
-		broker/group/internal/offsets broker/group/internal/partset broker/group/internal/session broker/group/internal/shard
-		broker/group/internal/share broker/group/internal/streams broker/group/internal/validate
-		broker/internal/access/apiauth broker/internal/access/audit internal/authorizer
-		broker/internal/access/quota broker/internal/control/accrual broker/internal/control/balance
-		broker/internal/control/candidate broker/internal/control/demotion broker/internal/control/dirreport
-		broker/internal/coordinators/coordination broker/internal/coordinators/transaction
-		broker/internal/wiring broker/internal/access/admission broker/internal/coordinators/groupnode
-		broker/internal/coordinators/hosting broker/internal/coordinators/transaction/txnnode
-		broker/internal/registry/schemanode broker/internal/share/sharenode broker/internal/tier/tiernode
-		broker/internal/disk/cleanup broker/internal/disk/diskspace broker/internal/disk/logdir
-		broker/internal/protocol/api broker/internal/protocol/listeners internal/link/linkwire
-		storage storage/checkpoint storage/internal/cleaner storage/job storage/journal storage/record storage/vfs`)
-}
+const (
+	module = "github.com/pawlbroker/pawl/"
+	// importLever follows the package clause on its line, which keeps the line numbers.
+	importLever = `; import "` + module + `sim/mutate/lever"`
+)
 
 // offlineToolFiles lists the files that only offline commands use. They are not mutated.
 var offlineToolFiles = []string{"storage/check.go", "storage/dump.go"}
 
 // Mutant is one change to the code.
 type Mutant struct {
-	File   string // relative to the module
-	Line   int
-	Func   string // includes the receiver type
-	Change string // human-readable description
+	File    string // relative to the module
+	Lines   Lines  // of the changed expression or statement
+	Func    string // includes the receiver type
+	Change  string // human-readable description
+	Invalid bool   // Source.Build has left it out, because it or another mutant at its place does not compile
+
+	funcLines Lines
 }
 
+// Lines is a range of line numbers.
+type Lines struct{ From, End int }
+
+// Contains reports whether line is in the range.
+func (l Lines) Contains(line int) bool { return l.From <= line && line < l.End }
+
 // Package returns the mutant's package path, relative to the module.
-func (m *Mutant) Package() string { return filepath.ToSlash(filepath.Dir(m.File)) }
+func (m *Mutant) Package() string { return path.Dir(m.File) }
 
 // Key identifies a mutant independently of its line number.
 func (m *Mutant) Key() string { return m.File + " " + m.Func + ": " + m.Change }
 
 // insertion is text to insert at a byte offset of a file.
 type insertion struct {
-	at    int
-	order int // at one offset: closing text first, innermost first, then opening text
-	text  string
+	at     int
+	order  int // at one offset: closing text first, innermost first, then opening text
+	text   string
+	mutant int // the index in Source.Mutants of the mutant that it implements
 }
 
-// wrap inserts text around a range of the file that f is mutating (see find.go). Later calls nest inside
-// earlier ones: the nth insertion has the order n for its opening text and -n for its closing text, and
+// wrap inserts text around a range of the file that f is mutating (see find.go), for the latest mutant. Later calls
+// nest inside earlier ones: the nth insertion has the order n for its opening text and -n for its closing text, and
 // rewritten sorts by that.
 func (f *finder) wrap(from, to token.Pos, before, after string) {
-	n := len(f.insertions) + 1
-	f.insertions = append(f.insertions, insertion{f.offset(from), n, before}, insertion{f.offset(to), -n, after})
+	n, mutant := len(f.insertions)+1, f.earlierMutants+len(f.found)-1
+	f.insertions = append(f.insertions, insertion{f.offset(from), n, before, mutant}, insertion{f.offset(to), -n, after, mutant})
 }
 
-// rewritten returns the file's text with all insertions applied.
-func (f *finder) rewritten() []byte {
-	slices.SortFunc(f.insertions, func(a, b insertion) int { return cmp.Or(a.at-b.at, a.order-b.order) })
+// sourceFile is a file with the insertions that implement its mutants.
+type sourceFile struct {
+	name       string // relative to the module
+	text       []byte
+	clauseEnd  int // the offset after the package clause
+	insertions []insertion
+}
+
+// rewritten returns the file's text with the insertions of its valid mutants, or nil if it has none.
+func (f *sourceFile) rewritten(mutants []Mutant) []byte {
+	insertions := slices.DeleteFunc(slices.Clone(f.insertions), func(ins insertion) bool { return mutants[ins.mutant].Invalid })
+	if len(insertions) == 0 {
+		return nil
+	}
+	insertions = append(insertions, insertion{at: f.clauseEnd, text: importLever})
+	slices.SortFunc(insertions, func(a, b insertion) int { return cmp.Or(a.at-b.at, a.order-b.order) })
 	var out []byte
 	copied := 0
-	for _, ins := range f.insertions {
+	for _, ins := range insertions {
 		out = append(out, f.text[copied:ins.at]...)
 		out = append(out, ins.text...)
 		copied = ins.at
@@ -97,77 +97,56 @@ func (f *finder) rewritten() []byte {
 	return append(out, f.text[copied:]...)
 }
 
-// overlay is the file for go build's -overlay. Replace maps each source file to its rewritten copy in dir.
-type overlay struct {
-	Replace map[string]string
-	dir     string
+// Source is a module's source code with mutants.
+type Source struct {
+	Mutants []Mutant // mutant i has the number i+1
+
+	root  string // the module's directory
+	dir   string // holds the rewritten files
+	files []sourceFile
 }
 
-func (o *overlay) add(name string, text []byte) error {
-	o.Replace[name] = filepath.Join(o.dir, fmt.Sprintf("%d.go", len(o.Replace)))
-	return os.WriteFile(o.Replace[name], text, 0o644)
-}
-
-// Rewrite instruments pkgs with all their mutants. It returns the mutants and the name of
-// the file for go build's -overlay, which it writes to dir. Mutant i has number i+1. root
-// is the module's directory.
-func Rewrite(root, dir string, pkgs []string) ([]Mutant, string, error) {
-	o := overlay{map[string]string{}, dir}
-	var all []Mutant
-	cfg := &packages.Config{Mode: packages.LoadSyntax, Dir: root}
+// Load finds the mutants in those files of pkgs for which isSelected is true. root is the module's directory, to which
+// the names of packages and files are relative. Builds write their rewritten files to dir. Both paths must be absolute.
+func Load(root, dir string, pkgs []string, isSelected func(file string) bool) (*Source, error) {
+	s := &Source{root: root, dir: dir}
+	if len(pkgs) == 0 {
+		return s, nil
+	}
 	patterns := make([]string, len(pkgs))
 	for i, p := range pkgs {
 		patterns[i] = module + p
 	}
-	loaded, err := packages.Load(cfg, patterns...)
+	loaded, err := packages.Load(&packages.Config{Mode: packages.LoadSyntax, Dir: root}, patterns...)
 	if err != nil {
-		return nil, "", err
+		return nil, err
 	}
-
 	for _, p := range loaded {
 		if len(p.Errors) > 0 {
-			return nil, "", p.Errors[0]
+			return nil, p.Errors[0]
 		}
 		for i, file := range p.Syntax {
-			f := finder{pkg: p, earlierMutants: len(all)}
-			path := p.CompiledGoFiles[i]
-			rel, err := filepath.Rel(root, path)
+			rel, err := filepath.Rel(root, p.CompiledGoFiles[i])
 			if err != nil {
-				return nil, "", err
+				return nil, err
 			}
-			f.fileName = filepath.ToSlash(rel)
-			if slices.Contains(offlineToolFiles, f.fileName) {
+			f := finder{pkg: p, fileName: filepath.ToSlash(rel), earlierMutants: len(s.Mutants)}
+			if slices.Contains(offlineToolFiles, f.fileName) || !isSelected(f.fileName) {
 				continue
 			}
-			if f.text, err = os.ReadFile(path); err != nil {
-				return nil, "", err
+			if f.text, err = os.ReadFile(p.CompiledGoFiles[i]); err != nil {
+				return nil, err
 			}
 			f.visitFile(file)
-			if len(f.found) == 0 {
-				continue
-			}
-			// Import package lever on the line of the package clause, which keeps the line numbers.
-			f.wrap(file.Name.End(), file.Name.End(), `; import "`+module+`sim/mutate/lever"`, "")
-			if err := o.add(path, f.rewritten()); err != nil {
-				return nil, "", err
-			}
-			all = append(all, f.found...)
+			s.files = append(s.files, sourceFile{f.fileName, f.text, f.offset(file.Name.End()), f.insertions})
+			s.Mutants = append(s.Mutants, f.found...)
 		}
 	}
-	if len(all) >= lever.Most {
-		return nil, "", fmt.Errorf("%d mutants exceed lever.Most (%d)", len(all), lever.Most)
+	if len(s.Mutants) >= lever.Most {
+		return nil, fmt.Errorf("%d mutants exceed lever.Most (%d)", len(s.Mutants), lever.Most)
 	}
-	disambiguate(all)
-
-	if err := o.disableAssertions(root); err != nil {
-		return nil, "", err
-	}
-	text, err := json.Marshal(o)
-	if err != nil {
-		return nil, "", err
-	}
-	name := filepath.Join(dir, "overlay.json")
-	return all, name, os.WriteFile(name, text, 0o644)
+	disambiguate(s.Mutants)
+	return s, nil
 }
 
 // disambiguate appends a number to mutants that have the same key as an earlier one.
@@ -181,23 +160,4 @@ func disambiguate(all []Mutant) {
 			m.Change += fmt.Sprintf(" (%d)", seen[key])
 		}
 	}
-}
-
-var errAssert = errors.New("cannot disable assertions: storage/assert has changed")
-
-// disableAssertions makes failed assertions report to package lever instead of panicking. It adds to the
-// overlay a copy of package assert in which the one test of the asserted condition is patched.
-func (o *overlay) disableAssertions(root string) error {
-	const old = "	if !ok {\n"
-	name := filepath.Join(root, "storage", "assert", "assert.go")
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return err
-	}
-	if strings.Count(string(text), old) != 1 {
-		return errAssert
-	}
-	s := strings.Replace(string(text), old, "	if !ok && !lever.Silent(what) {\n", 1)
-	s = strings.Replace(s, "package assert\n", "package assert; import \""+module+"sim/mutate/lever\"\n", 1)
-	return o.add(name, []byte(s))
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,24 +14,22 @@ import (
 
 const sample = "sim/mutate/testdata/sample"
 
-// rewrite puts all mutants into the sample, and returns them and the program.
-func rewrite(t *testing.T) ([]mutate.Mutant, string) {
+// build puts all mutants into a main package, and returns them and the program.
+func build(t *testing.T, pkg string) ([]mutate.Mutant, string) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	mutants, overlay, err := mutate.Rewrite(root, dir, []string{sample})
+	source, err := mutate.Load(root, dir, []string{pkg}, func(string) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}
 	binary := filepath.Join(dir, "sample.exe")
-	build := exec.Command("go", "build", "-overlay", overlay, "-o", binary, "./"+sample)
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if err := source.Build(pkg, binary); err != nil {
+		t.Fatal(err)
 	}
-	return mutants, binary
+	return source.Mutants, binary
 }
 
 func run(t *testing.T, binary string, number int) string {
@@ -42,7 +41,7 @@ func run(t *testing.T, binary string, number int) string {
 }
 
 func TestEveryMutantMakesADifferenceAndNoneIsOnByItself(t *testing.T) {
-	mutants, binary := rewrite(t)
+	mutants, binary := build(t, sample)
 	sound, err := exec.Command("go", "run", "./testdata/sample", "0").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +55,7 @@ func TestEveryMutantMakesADifferenceAndNoneIsOnByItself(t *testing.T) {
 			continue
 		}
 		if run(t, binary, i+1) == string(sound) {
-			t.Errorf("%s:%d: nobody can tell: %s", m.File, m.Line, m.Key())
+			t.Errorf("%s:%d: nobody can tell: %s", m.File, m.Lines.From, m.Key())
 		}
 		words.WriteString(strings.TrimPrefix(m.Key(), sample+"/main.go ") + "\n")
 	}
@@ -66,5 +65,36 @@ func TestEveryMutantMakesADifferenceAndNoneIsOnByItself(t *testing.T) {
 	}
 	if words.String() != string(want) {
 		t.Errorf("mutants.txt has others than:\n%s", words.String())
+	}
+}
+
+func TestMutantsThatDoNotCompileAreLeftOut(t *testing.T) {
+	mutants, _ := build(t, "sim/mutate/testdata/invalid")
+	var invalid []string
+	for _, m := range mutants {
+		if m.Invalid {
+			invalid = append(invalid, m.Change)
+		}
+	}
+	if want := []string{"`a + lever` is one more", "without `return n`"}; !slices.Equal(invalid, want) {
+		t.Errorf("invalid: %q, want %q", invalid, want)
+	}
+	if len(mutants) == len(invalid) {
+		t.Error("no mutant is valid")
+	}
+}
+
+func TestPackagesAreTheSimulatedProduct(t *testing.T) {
+	pkgs, err := mutate.Packages("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{
+		"broker": true, "broker/internal/tier": true, "broker/internal/share": true, "storage/journal": true, "internal/journaldir": true,
+		"broker/host": false, "storage/assert": false, "sim": false, "linearizability": false,
+	} {
+		if got := slices.Contains(pkgs, name); got != want {
+			t.Errorf("%s: got %t, want %t", name, got, want)
+		}
 	}
 }

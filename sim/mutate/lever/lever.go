@@ -9,17 +9,19 @@ package lever
 import "cmp"
 
 // Most bounds the number of mutants.
-const Most = 1 << 16
+const Most = 1 << 17
 
 var (
 	active          int          // the active mutant, or 0
 	queries         [Most]uint32 // how often each mutant was queried while none was active
 	failedAssertion string       // the first assertion that failed
+	silent          bool         // failed assertions do not panic
+	onFirstQuery    func(n int)  // or nil
 )
 
 // Set activates mutant n, or none if n is 0, and resets Asked and Failed. Mutants are
-// numbered from 1.
-func Set(n int) { active, queries, failedAssertion = n, [Most]uint32{}, "" }
+// numbered from 1. From the first call on, failed assertions are silent.
+func Set(n int) { active, queries, failedAssertion, silent = n, [Most]uint32{}, "", true }
 
 // Asked returns how often each mutant would have changed a result since Set(0).
 func Asked() []uint32 { return queries[:] }
@@ -27,16 +29,21 @@ func Asked() []uint32 { return queries[:] }
 // Failed returns the first assertion that failed, or "".
 func Failed() string { return failedAssertion }
 
-// Silent records a failed assertion and returns true, which suppresses its panic. Package assert calls it in a build
-// for which package mutate has disabled assertions.
+// Silent records a failed assertion and reports whether to suppress its panic. Package assert calls it in a build
+// of package mutate.
 func Silent(what string) bool {
-	failedAssertion = cmp.Or(failedAssertion, what)
-	return true
+	if silent {
+		failedAssertion = cmp.Or(failedAssertion, what)
+	}
+	return silent
 }
 
 // On reports whether mutant n is active. While none is, it counts the query for Asked.
 func On(n int) bool {
 	if active == 0 {
+		if queries[n] == 0 && onFirstQuery != nil {
+			onFirstQuery(n)
+		}
 		queries[n]++
 	}
 	return n == active

@@ -92,12 +92,15 @@ func compiledFiles(program string) ([]string, error) {
 }
 
 func output(name string, args ...string) (string, error) {
+	return outputOf(exec.Command(name, args...))
+}
+
+func outputOf(cmd *exec.Cmd) (string, error) {
 	var stderr bytes.Buffer
-	cmd := exec.Command(name, args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w: %s", name, args[0], err, bytes.TrimSpace(stderr.Bytes()))
+		return "", fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args[:2], " "), err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return string(out), nil
 }
