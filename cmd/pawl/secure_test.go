@@ -78,7 +78,7 @@ func TestCommandsOnSecureCluster(t *testing.T) {
 		"acl delete --all" + asAlice:                "CLUSTER_AUTHORIZATION_FAILED",
 		"quota list" + asAlice:                      "CLUSTER_AUTHORIZATION_FAILED",
 		"topic list -X sasl.password=wrong":         "check the credentials",
-		"topic list -X ssl.truststore.location=":    "check ssl.truststore.location",
+		"topic list -X ssl.truststore.location=":    "ssl.truststore.location is empty",
 		"topic list -X security.protocol=SSL":       "if it requires TLS or SASL",
 		"topic list -X security.protocol=PLAINTEXT": "if it requires TLS or SASL",
 

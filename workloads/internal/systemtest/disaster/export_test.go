@@ -75,11 +75,11 @@ func TestExportedRecordsRoundTrip(t *testing.T) {
 		t.Fatalf("with --undecided:\n%s", all)
 	}
 	file := filepath.Join(t.TempDir(), "orders.jsonl")
-	must(t, os.WriteFile(file, append(lines, `{"value":"plain"}`...), 0o600))
+	must(t, os.WriteFile(file, append(lines, `{"pawl_record":1,"value":"plain"}`...), 0o600))
 	c.Start()
 	c.MustRun("produce", "copy", "--json", "--file", file)
 	got := c.Read("copy")[0].Records
-	if len(want) != 3 || len(got) != 4 || !slices.Equal(describeRecords(got[:3]), want) || string(got[3].Value) != `{"value":"plain"}` {
+	if len(want) != 3 || len(got) != 4 || !slices.Equal(describeRecords(got[:3]), want) || string(got[3].Value) != "plain" {
 		t.Fatalf("copied %.200q, want %.200q", describeRecords(got), want)
 	}
 }
