@@ -212,7 +212,7 @@ func TestSilentReplicaCountsAsAbsentBeforeItIsFenced(t *testing.T) {
 		file := writeScenario(t, `{zones: {a: [1], b: [2], c: [3]}, voters: [1, 2, 3], latency: [{rtt: 2ms}], settings: {pawl.commit: quorum},
 topics: {orders: {replicas: [[1, 2, 3], [2, 3, 1], [3, 1, 2]], min.insync.replicas: 2}},
 load: {duration: 80s, rate: 1, applications: true, burst: 6, record-bytes: 100, backoff: 250ms},
-events: [{at: 1.5s, action: pause, nodes: [1], for: 12.6s}, {at: 3.2s, action: pause, nodes: [3], for: 10.7s},
+events: [{at: 2.3s, action: pause, nodes: [1], for: 12.6s}, {at: 3.2s, action: pause, nodes: [3], for: 10.7s},
 {at: 8.1s, action: restore-disk, nodes: [2], from: 1s, for: 14s}, {at: 8.3s, action: `+fault+`, nodes: [3]}]}`)
 		if out := requireOutput(t, 0, "acknowledged records were lost", "run", "--scenario", file); strings.Contains(out, "; 0 of ") {
 			t.Errorf("beside %s, want the documented loss, got %s", fault, out)
