@@ -114,7 +114,8 @@ func TestVerdicts(t *testing.T) {
 			wantExit(t, dir, short+"--seeds 1-9 --faults held-produce -- pawl program async", 1, `violation: \d+ lost`, `fault held-produce, until \S+ held`, "committed (before|while) its Produce")
 		},
 		"outage ends at a commit without output": func(t *testing.T, dir string) {
-			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 1h -- pawl program async", 1, `violation: \d+ lost`, `whose commits had passed`)
+			wantExit(t, dir, short+"--seeds 1-5 --faults outage --outage 20s -- pawl program async-later", 1, `violation: \d+ lost`,
+				`for 1?\d(\.\d+)?s, and crashed .*whose commits had passed`)
 		},
 		"outage is repeated without its crash": func(t *testing.T, dir string) {
 			wantExit(t, dir, short+"--seeds 1-3 --faults outage --outage 3s --output a,b -- pawl program async", 1, `whose commits had passed`, `every process for 3s\n`)

@@ -155,6 +155,10 @@ func program(mode string) error {
 		case "share":
 			client.MarkAcks(kgo.AckAccept, input...)
 			err = errors.Join(client.FlushAcks(ctx), client.ProduceSync(ctx, output...).FirstErr())
+		case "async-later": // an outage can end early only once some output has matched the input
+			if err = client.ProduceSync(ctx, output...).FirstErr(); err == nil && len(output) > 0 {
+				mode = "async"
+			}
 		case "async", "pipelined":
 			for _, r := range output {
 				client.Produce(ctx, r, nil)
