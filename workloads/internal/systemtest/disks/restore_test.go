@@ -20,7 +20,7 @@ func TestUnsyncedSoleReplicaWaitsForItsDirectory(t *testing.T) {
 	n.Start()
 	c.awaitNoLeader(1)
 	c.produce(0, 0, 5)  // the controller has had its chance to elect
-	c.move(n, 0, n.Dir) // a replica that had no log yet is placed anew, by free space
+	c.move(n, 0, n.Dir) // a replica that had no log yet is placed again, by free space
 	c.awaitNoLeader(1)
 	n.Stop()
 	n.MoreDirs = second
