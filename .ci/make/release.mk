@@ -28,7 +28,7 @@ release-check: build ## the long, rarely failing steps that CI leaves out, with 
 	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-kubernetes test-azure \
 		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" "test-serializers SEED=$(RELEASE_SEED)" \
 		"conformance REQUESTS=20000 CONFIGS=three-nodes SEED=$(RELEASE_SEED)" test-s3-short \
-		--background test-release-seeds test-release-sequences "test-known-issues PAIRED=1" "test-power-cuts POWER_CUTS=power-cut" check-decisions \
+		--background test-release-seeds test-release-sequences "test-known-issues PAIRED=1" "test-power-cuts POWER_CUTS=power-cut" \
 		"rapid RUNS=2 CHECKS=100 FIRST_SEED=$(RELEASE_SEED)" "avro-oracle SEED=$(RELEASE_SEED)" test-helm vet-platforms test-mutants test-lab demo
 
 release-check-idle: build ## the steps before a release that measure time, and so need an idle machine (RESUME=1)

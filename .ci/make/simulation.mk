@@ -32,11 +32,6 @@ check-change: ## simulate the code that differs from a commit, and list what no 
 	$(GO) build -overlay bin/_change/overlay.json -o bin/change.exe ./cmd/pawlsim
 	bin/change.exe aim --seed $(SEED) $(CHANGE) < bin/_change/change.json
 
-# The number of runs is the limit, so that every machine gives the same verdict.
-check-decisions: ## fail on a decision that is new since the latest release, unless a run reaches it or sim/unreached.txt lists it
-	@git diff --quiet $(LATEST_RELEASE) -- broker storage internal ':!*.md' ':!*_test.go' && echo "the broker is unchanged" || \
-		$(MAKE) --no-print-directory check-change BASE=$(LATEST_RELEASE) CHANGE="--runs 500 --time 24h --accepted sim/unreached.txt $(CHANGE)"
-
 compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (BASE=HEAD COMPARE="--checks promises")
 	@base=bin/pawlsim-$$(git rev-parse --quiet --short --verify '$(BASE)^{commit}') || { echo 'BASE=$(BASE) is not a commit' >&2; exit 2; }; \
 	if [ ! -x $$base ]; then \

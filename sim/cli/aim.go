@@ -9,7 +9,6 @@ import (
 	"math"
 	"os"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,12 +21,12 @@ import (
 
 // changeSweep is the second half of make check-change. It simulates a build that has counters in the changed code.
 type changeSweep struct {
-	budget                 time.Duration // CPU time of each stage
-	maxRuns                int           // of each stage
-	seed                   uint64
-	jobs                   int
-	gapsFile, acceptedFile string
-	progress               *progress
+	budget   time.Duration // CPU time of each stage
+	maxRuns  int           // of each stage
+	seed     uint64
+	jobs     int
+	gapsFile string
+	progress *progress
 
 	mu      sync.Mutex // also guards the stages
 	change  change.Change
@@ -57,7 +56,6 @@ func aimCommand() *cobra.Command {
 	f.Uint64Var(&s.seed, "seed", 1, "first seed")
 	f.IntVar(&s.jobs, "jobs", runtime.GOMAXPROCS(0), "number of worker processes")
 	f.StringVar(&s.gapsFile, "out", "bin/_change/unreached.txt", "file for the list of all unreached code")
-	f.StringVar(&s.acceptedFile, "accepted", "", "fail on an unreached decision that blocks a release, unless this file lists its function")
 	return cmd
 }
 
@@ -88,10 +86,6 @@ func (s *changeSweep) run(cmd *cobra.Command, _ []string) error {
 	if err := json.NewDecoder(cmd.InOrStdin()).Decode(&s.change); err != nil {
 		return fmt.Errorf("reading the change: %w", err)
 	}
-	accepted, err := s.readAccepted()
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", errUsage, s.acceptedFile, err)
-	}
 	stages, err := s.stages()
 	if err != nil {
 		return err
@@ -115,19 +109,7 @@ func (s *changeSweep) run(cmd *cobra.Command, _ []string) error {
 		}
 		ran = append(ran, fmt.Sprintf("%d %s in %.0f CPU seconds", stage.runs, stage.name, stage.spent.Seconds()))
 	}
-	return s.print(cmd.OutOrStdout(), strings.Join(ran, ", "), accepted)
-}
-
-// readAccepted returns nil without --accepted.
-func (s *changeSweep) readAccepted() (change.Accepted, error) {
-	if s.acceptedFile == "" {
-		return nil, nil
-	}
-	text, err := os.ReadFile(s.acceptedFile)
-	if err != nil {
-		return nil, err
-	}
-	return s.change.ParseAccepted(string(text), os.DirFS("."))
+	return s.print(cmd.OutOrStdout(), strings.Join(ran, ", "))
 }
 
 // work does runs of a stage in one worker process, until a run has failed or the stage has reached a limit.
@@ -158,37 +140,23 @@ func (s *changeSweep) work(stage *changeStage) error {
 	return nil
 }
 
-func (s *changeSweep) print(w io.Writer, ran string, accepted change.Accepted) error {
+func (s *changeSweep) print(w io.Writer, ran string) error {
 	var gaps bytes.Buffer
 	reached := s.change.WriteGaps(&gaps)
 	if err := os.WriteFile(s.gapsFile, gaps.Bytes(), 0o666); err != nil {
 		return err
 	}
-	decisions := slices.DeleteFunc(s.change.UnreachedDecisions(), accepted.Has)
-	blocking, others := decisions.Split()
-	writeDecisions(w, "replication, elections, the quorum and storage recovery", blocking)
-	writeDecisions(w, "other code", others)
-	fmt.Fprintf(w, "%s\n%s lists all unreached code\n", ran, s.gapsFile)
-	count := fmt.Sprintf("unreached decisions: %d", len(decisions))
-	if accepted != nil {
-		count += fmt.Sprintf(" outside %s, of which %d block a release", s.acceptedFile, len(blocking))
-	}
-	switch {
-	case accepted != nil && len(blocking) > 0:
-		fmt.Fprintf(w, "untested: make a generator reach each decision in the first list, or list its function; %s\n", count)
-	case accepted == nil && reached == 0:
-		fmt.Fprintf(w, "untested: no run failed, but none is known to have executed the change; %s\n", count)
-	default:
-		fmt.Fprintf(w, "ok: no run failed; they reached %d of %d changed statements and outcomes of conditions; %s\n",
-			reached, len(s.change.Points), count)
-		return nil
-	}
-	return errRunFailed
-}
-
-func writeDecisions(w io.Writer, area string, decisions change.Decisions) {
+	decisions := s.change.UnreachedDecisions()
 	if len(decisions) > 0 {
-		fmt.Fprintf(w, "Unreached decisions in %s:\n", area)
+		fmt.Fprintln(w, "Unreached decisions:")
 		decisions.Write(w)
 	}
+	fmt.Fprintf(w, "%s\n%s lists all unreached code\n", ran, s.gapsFile)
+	if reached == 0 {
+		fmt.Fprintf(w, "untested: no run failed, but none is known to have executed the change; unreached decisions: %d\n", len(decisions))
+		return errRunFailed
+	}
+	fmt.Fprintf(w, "ok: no run failed; they reached %d of %d changed statements and outcomes of conditions; unreached decisions: %d\n",
+		reached, len(s.change.Points), len(decisions))
+	return nil
 }

@@ -124,7 +124,7 @@ func (m *mutateFlags) run(stdout, stderr io.Writer) (err error) {
 	case ok:
 		fmt.Fprintf(stderr, "pawlsim: mutation score is %d%%, want %d%%\n", score, m.minScore)
 	default:
-		fmt.Fprintf(stderr, "pawlsim: no mutant was killed or survived, so there is no score; want %d%%\n", m.minScore)
+		fmt.Fprintf(stderr, "pawlsim: no mutant had a verdict, so there is no score; want %d%%\n", m.minScore)
 	}
 	return errRunFailed
 }

@@ -31,9 +31,9 @@ func (c *mutantCounts) killed() int {
 	return c[killedBySeed] + c[killedByPowerCut] + c[killedByAssertion] + c[killedByTest]
 }
 
-// score returns the percentage of killed mutants among those that were killed or survived. ok is false if there are none.
+// score returns the percentage of killed mutants among those that were killed, survived or were not reached. ok is false if there are none.
 func (c *mutantCounts) score() (percent int, ok bool) {
-	decided := c.killed() + c[survived]
+	decided := c.killed() + c[survived] + c[unreached]
 	return 100 * c.killed() / max(1, decided), decided > 0
 }
 

@@ -66,20 +66,20 @@ func TestStrongestResultDecidesAMutant(t *testing.T) {
 
 func TestUndecidedMutantsAreNeitherKilledNorAlive(t *testing.T) {
 	var mutants []*mutantState
-	for _, outcome := range []mutantOutcome{invalid, unfinished, unreached, notTried, survived, killedByTest} {
+	for _, outcome := range []mutantOutcome{invalid, unfinished, notTried, unreached, survived, killedByTest} {
 		mutants = append(mutants, &mutantState{Mutant: mutate.Mutant{File: "broker/a.go"}, outcome: outcome})
 	}
 	var out strings.Builder
 	total := printMutants(&out, mutants)
-	if score, _ := total.score(); score != 50 {
-		t.Errorf("the score is %d, want 50", score)
+	if score, _ := total.score(); score != 33 {
+		t.Errorf("the score is %d, want 33", score)
 	}
 	for _, want := range []string{"; does not compile\n", "; a run did not finish\n", "; not reached\n", "; survived ("} {
 		if strings.Count(out.String(), want) != 1 {
 			t.Errorf("want %q once in:\n%s", want, out.String())
 		}
 	}
-	undecided := printMutants(io.Discard, mutants[:4])
+	undecided := printMutants(io.Discard, mutants[:3])
 	if score, ok := undecided.score(); ok {
 		t.Errorf("undecided mutants have the score %d", score)
 	}

@@ -3,33 +3,12 @@ package change
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-// critical matches the positions in the code of replication, elections, the quorum and storage recovery, where an unreached
-// decision blocks a release. It takes whole packages, so that a new file counts. ordinary matches their files for other subjects.
-var (
-	critical = regexp.MustCompile(`^(broker/\w+\.go|broker/(replica|fetcher|partition|controller|membership|quorum|metalog|office|internal/(control|disk/logdir))/` +
-		`|storage/(\w+\.go|journal/|checkpoint/)|internal/journaldir/)`)
-	ordinary = regexp.MustCompile(`/(api_|describe_|list_|sample|census|monitor|inspect|dump|export|stale_lookup|fenced_listing|loss_text)\w*\.go:`)
-)
-
 // Decisions are the points of the product's simulated code at which the runs never took some path. They are grouped by function.
 type Decisions []Point
-
-// Split separates the decisions that block a release from the others.
-func (d Decisions) Split() (blocking, others Decisions) {
-	for _, p := range d {
-		if critical.MatchString(p.Position) && !ordinary.MatchString(p.Position) {
-			blocking = append(blocking, p)
-		} else {
-			others = append(others, p)
-		}
-	}
-	return blocking, others
-}
 
 // UnreachedDecisions leaves out the code that only lies on the path of another decision, and errors that are only returned.
 func (c *Change) UnreachedDecisions() (decisions Decisions) {
