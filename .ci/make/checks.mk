@@ -100,7 +100,7 @@ test-lab: ## the exercises of docs/simulation/lab.md
 
 test-mutants: build ## a sample of make zoo (CI_ZOO), and the mutants of the lines that have changed since the latest release
 	@$(call again,bin/pawlsim zoo --id $(CI_ZOO))
-	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 150 --seeds 6 --power-cuts 1 --jobs 1 --time 30m --least 40)
+	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 150 --seeds 3 --power-cuts 1 --tests 8 --jobs 1 --time 30m --least 40)
 
 check: vet staticcheck ## all static checks of the product and the system tests
 

@@ -47,6 +47,7 @@ type mutateFlags struct {
 	baselineSeeds int
 	seeds         int
 	powerCuts     int
+	maxTests      int
 	timeLimit     time.Duration
 	maxMutants    int
 	minScore      int
@@ -73,6 +74,7 @@ func mutateCommand() *cobra.Command {
 	f.IntVar(&m.baselineSeeds, "baseline-seeds", 600, "number of seeds among which to find those that reach each mutant")
 	f.IntVar(&m.seeds, "seeds", 40, "number of seeds to try per mutant")
 	f.IntVar(&m.powerCuts, "power-cuts", 4, "number of power cuts to try per mutant that survives the seeds")
+	f.IntVar(&m.maxTests, "tests", 100, "number of package tests to try per mutant that survives the power cuts")
 	f.DurationVar(&m.timeLimit, "time", 0, "start no new mutant after this time; 0 is no limit")
 	f.IntVar(&m.maxMutants, "changes", 0, "number of mutants to try; 0 is all")
 	f.IntVar(&m.minScore, "least", 0, "exit with status 1 if the mutation score is below this percentage")
@@ -85,8 +87,8 @@ func mutateCommand() *cobra.Command {
 // run builds the simulator, finds out which runs reach which mutants, tries those mutants, and
 // prints the score.
 func (m *mutateFlags) run(stdout, stderr io.Writer) (err error) {
-	if m.seeds < 1 || m.powerCuts < 1 || m.baselineSeeds < 1 || m.jobs < 1 {
-		return fmt.Errorf("%w: --seeds, --power-cuts, --baseline-seeds and --jobs must be positive", errUsage)
+	if m.seeds < 1 || m.powerCuts < 1 || m.maxTests < 1 || m.baselineSeeds < 1 || m.jobs < 1 {
+		return fmt.Errorf("%w: --seeds, --power-cuts, --tests, --baseline-seeds and --jobs must be positive", errUsage)
 	}
 	r := mutationRun{mutateFlags: *m, start: time.Now(), progress: newProgress(stderr)}
 	if r.root, err = filepath.Abs(r.root); err != nil {
@@ -180,8 +182,7 @@ type mutantState struct {
 	number  int
 	outcome mutantOutcome
 	tried   [mutationStages][]runID
-	tests   int  // how many were tried
-	stalled bool // a simulation did not finish, so no other is tried
+	tests   int // how many were tried
 }
 
 // scratchDir holds rewritten sources and test binaries. The toolchain ignores directories that begin with _.
@@ -306,7 +307,6 @@ func (r *mutationRun) record(p *probe) {
 	}
 	m, stage := &r.mutants[p.Mutant-1], p.id().stage()
 	m.tried[stage] = append(m.tried[stage], p.id())
-	m.stalled = m.stalled || p.Check == overLimitCheck
 	m.outcome = max(m.outcome, p.outcome())
 }
 
@@ -440,10 +440,10 @@ func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
 	if err != nil {
 		return err
 	}
-	return tests.try(m)
+	return tests.try(m, r.maxTests)
 }
 
-// simulate tries the runs of a stage on a mutant until a checker kills it. It prefers short runs that
+// simulate tries the runs of a stage on a mutant until one kills it or does not finish. It prefers short runs that
 // reach the mutant often.
 func (r *mutationRun) simulate(worker *probeWorker, m *mutantState, stage mutationStage) error {
 	runs := slices.DeleteFunc(slices.Clone(r.passing[stage]), func(run *probe) bool {
@@ -455,7 +455,7 @@ func (r *mutationRun) simulate(worker *probeWorker, m *mutantState, stage mutati
 	})
 	maxRuns := [mutationStages]int{seedStage: r.seeds, powerCutStage: r.powerCuts}[stage]
 	for _, run := range runs {
-		if m.outcome > killedByAssertion || m.stalled || len(m.tried[stage]) >= maxRuns {
+		if m.outcome > survived || len(m.tried[stage]) >= maxRuns {
 			break
 		}
 		// The limit, two seconds plus five times the baseline's CPU time, stops a mutant that loops.

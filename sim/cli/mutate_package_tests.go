@@ -25,7 +25,7 @@ import (
 type packageTests struct {
 	binary  string
 	dir     string        // of the package
-	passing []packageTest // without a mutant; fastest first
+	passing []packageTest // without a mutant; those that reach the fewest mutants first
 	failing []string      // without a mutant, and therefore not used
 }
 
@@ -56,7 +56,7 @@ func loadPackageTests(source *mutate.Source, root, pkg, scratch string) (*packag
 			return nil, fmt.Errorf("%s of %s: %w", name, pkg, err)
 		}
 	}
-	slices.SortStableFunc(tests.passing, func(a, b packageTest) int { return cmp.Compare(a.took, b.took) })
+	slices.SortStableFunc(tests.passing, func(a, b packageTest) int { return cmp.Compare(len(a.reached), len(b.reached)) })
 	return tests, nil
 }
 
@@ -91,8 +91,9 @@ func (p *packageTests) addBaseline(name string) error {
 	return nil
 }
 
-// try runs the tests that reach a mutant, until one does not pass.
-func (p *packageTests) try(m *mutantState) error {
+// try runs up to limit of the tests that reach a mutant, until one does not pass. A test that reaches few mutants comes first, since
+// it is usually quick and written for that code.
+func (p *packageTests) try(m *mutantState, limit int) error {
 	for _, test := range p.passing {
 		if !test.reached[m.number] {
 			continue
@@ -103,7 +104,7 @@ func (p *packageTests) try(m *mutantState) error {
 		}
 		m.tests++
 		m.outcome = max(m.outcome, result)
-		if result != survived {
+		if result != survived || m.tests == limit {
 			break
 		}
 	}

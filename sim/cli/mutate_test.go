@@ -86,7 +86,7 @@ func TestUndecidedMutantsAreNeitherKilledNorAlive(t *testing.T) {
 }
 
 func TestMutateRejectsWrongFlags(t *testing.T) {
-	for _, flags := range []string{"--seeds 0", "--power-cuts 0", "--baseline-seeds 0", "--jobs 0", "--packages sim", "--since no-such-commit"} {
+	for _, flags := range []string{"--seeds 0", "--power-cuts 0", "--tests 0", "--baseline-seeds 0", "--jobs 0", "--packages sim", "--since no-such-commit"} {
 		cmd := mutateCommand()
 		cmd.SetArgs(strings.Fields("--root ../.. " + flags))
 		cmd.SetOut(io.Discard)
