@@ -35,7 +35,7 @@ import (
 //   - load finds the mutants, and build compiles one simulator binary that contains them all, each behind a switch.
 //   - runBaseline runs seeds and power cuts with all switches off, and notes which mutants each reaches.
 //   - tryMutants runs each mutant with a few of the seeds that reach it, then with power cuts, and then with the
-//     tests of its package (mutate_package_tests.go), until it is killed.
+//     tests of its package and of those that enclose it (mutate_package_tests.go), until it is killed.
 //   - printMutants lists the mutants that were not killed, and the percentage that was.
 //
 // Worker processes execute the runs. A probe (probe.go) is the request for one run, and then its result.
@@ -74,7 +74,7 @@ func mutateCommand() *cobra.Command {
 	f.IntVar(&m.baselineSeeds, "baseline-seeds", 600, "number of seeds among which to find those that reach each mutant")
 	f.IntVar(&m.seeds, "seeds", 40, "number of seeds to try per mutant")
 	f.IntVar(&m.powerCuts, "power-cuts", 4, "number of power cuts to try per mutant that survives the seeds")
-	f.IntVar(&m.maxTests, "tests", 100, "number of package tests to try per mutant that survives the power cuts")
+	f.IntVar(&m.maxTests, "tests", 100, "number of tests of each package to try per mutant that survives the power cuts")
 	f.DurationVar(&m.timeLimit, "time", 0, "start no new mutant after this time; 0 is no limit")
 	f.IntVar(&m.maxMutants, "changes", 0, "number of mutants to try; 0 is all")
 	f.IntVar(&m.minScore, "least", 0, "exit with status 1 if the mutation score is below this percentage")
@@ -200,6 +200,10 @@ func (r *mutationRun) load() error {
 			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(pkgs, ", "))
 		}
 	}
+	r.tests = map[string]func() (*packageTests, error){}
+	for _, pkg := range pkgs {
+		r.tests[pkg] = sync.OnceValues(func() (*packageTests, error) { return r.loadTests(pkg) })
+	}
 	var changed map[string]map[int]bool
 	if r.since != "" {
 		if changed, err = change.Lines(r.root, r.since); err != nil {
@@ -222,10 +226,6 @@ func (r *mutationRun) load() error {
 		if inPackages && (r.since == "" || anyIn(m.Lines, changed[m.File])) {
 			r.selected = append(r.selected, &r.mutants[i])
 		}
-	}
-	r.tests = map[string]func() (*packageTests, error){}
-	for _, pkg := range pkgs {
-		r.tests[pkg] = sync.OnceValues(func() (*packageTests, error) { return r.loadTests(pkg) })
 	}
 	return nil
 }
@@ -436,22 +436,40 @@ func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
 			return nil
 		}
 	}
-	tests, err := r.tests[m.Package()]()
-	if err != nil {
-		return err
+	// Many packages are tested only through one that encloses them.
+	for pkg := m.Package(); pkg != "." && m.outcome <= survived; pkg = path.Dir(pkg) {
+		if r.tests[pkg] == nil {
+			continue
+		}
+		tests, err := r.tests[pkg]()
+		if err != nil {
+			return err
+		}
+		if err := tests.try(m, r.maxTests); err != nil {
+			return err
+		}
 	}
-	return tests.try(m, r.maxTests)
+	return nil
 }
 
-// simulate tries the runs of a stage on a mutant until one kills it or does not finish. It prefers short runs that
-// reach the mutant often.
+// simulate tries the runs of a stage on a mutant until one kills it or does not finish. It prefers the runs that
+// reach the most mutants of its function, which use that feature in earnest, and then short runs that reach it often.
 func (r *mutationRun) simulate(worker *probeWorker, m *mutantState, stage mutationStage) error {
 	runs := slices.DeleteFunc(slices.Clone(r.passing[stage]), func(run *probe) bool {
 		return run.ReachCounts[m.number] == 0 || slices.Contains(m.tried[stage], run.id())
 	})
-	// Sort by ascending Events/ReachCounts, cross-multiplied to stay in integers.
+	breadth := map[*probe]int{}
+	for i := range r.mutants {
+		if other := &r.mutants[i]; other.Func == m.Func && other.File == m.File {
+			for _, run := range runs {
+				breadth[run] += min(1, int(run.ReachCounts[other.number]))
+			}
+		}
+	}
 	slices.SortStableFunc(runs, func(a, b *probe) int {
-		return cmp.Compare(a.Events*int64(b.ReachCounts[m.number]), b.Events*int64(a.ReachCounts[m.number]))
+		// This compares Events/ReachCounts, cross-multiplied to stay in integers.
+		byCost := cmp.Compare(a.Events*int64(b.ReachCounts[m.number]), b.Events*int64(a.ReachCounts[m.number]))
+		return cmp.Or(cmp.Compare(breadth[b], breadth[a]), byCost)
 	})
 	maxRuns := [mutationStages]int{seedStage: r.seeds, powerCutStage: r.powerCuts}[stage]
 	for _, run := range runs {

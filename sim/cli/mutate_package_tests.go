@@ -98,13 +98,14 @@ func (p *packageTests) try(m *mutantState, limit int) error {
 		if !test.reached[m.number] {
 			continue
 		}
+		limit--
 		result, err := p.run(test.name, 10*time.Second+5*test.took, fmt.Sprintf("%s=%d", lever.MutantVariable, m.number))
 		if err != nil {
 			return err
 		}
 		m.tests++
 		m.outcome = max(m.outcome, result)
-		if result != survived || m.tests == limit {
+		if result != survived || limit == 0 {
 			break
 		}
 	}

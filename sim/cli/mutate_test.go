@@ -118,7 +118,8 @@ func TestPackageTestsDecideTheSurvivorsOfSimulations(t *testing.T) {
 	if !slices.Equal(tests.failing, []string{"TestThatAlwaysFails"}) {
 		t.Errorf("failing without a mutant: %v", tests.failing)
 	}
-	r := mutationRun{tests: map[string]func() (*packageTests, error){pkg: func() (*packageTests, error) { return tests, nil }}}
+	// The tests count for a package that encloses the mutant's too.
+	r := mutationRun{tests: map[string]func() (*packageTests, error){"sim/mutate": func() (*packageTests, error) { return tests, nil }}}
 	want := map[string]mutantOutcome{"checked": killedByTest, "unchecked": survived, "unused": unreached}
 	for i, mutant := range source.Mutants {
 		if mutant.Func == "wait" {
