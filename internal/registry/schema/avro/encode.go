@@ -108,10 +108,11 @@ func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 	switch {
 	case n.kind == kindUnion:
 		return e.union(n, v)
-	case n.logical != nil && (v.Kind == jsonKinds[n.kind] || e.isNatural(n, v)):
+	case e.appliesLogicalType(n, v):
+		if v.Kind != jsonKinds[n.kind] && !e.isNatural(n, v) {
+			return mismatchf("expected a JSON %s for the logical type, got a JSON %s", n.logical.naturalKind(), v.Kind)
+		}
 		return n.logical.encode(e, n, v)
-	case n.logical != nil && e.defaultDepth == 0:
-		return mismatchf("expected a JSON %s for the logical type, got a JSON %s", n.logical.naturalKind(), v.Kind)
 	case n.kind.floating() && isNonFinite(v): // NaN and the infinities are JSON strings
 	case v.Kind != jsonKinds[n.kind]:
 		return mismatchf("expected %s, got a JSON %s", n, v.Kind)
@@ -147,6 +148,16 @@ func (e *encoder) value(n *node, v *jsontext.Value) *mismatch {
 		return e.record(n, v)
 	}
 	return nil
+}
+
+// appliesLogicalType reports whether v must be a value of a logical type. A default need not, as in Java, since schemas use
+// one such as "" for "none". The exception is a decimal's "0.00", whose bytes are another amount.
+func (e *encoder) appliesLogicalType(n *node, v *jsontext.Value) bool {
+	if e.defaultDepth == 0 {
+		return n.logical != nil
+	}
+	_, isDecimal := n.logical.(decimalType)
+	return isDecimal && v.Kind == jsontext.String && e.mayBeText(v.Text)
 }
 
 // isNatural reports whether v has the kind of the natural form of n. A default always has the underlying form.

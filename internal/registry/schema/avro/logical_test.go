@@ -94,6 +94,22 @@ func TestLogicalTypes(t *testing.T) {
 	}
 }
 
+func TestDefaultNeedNotBeAValueOfItsLogicalType(t *testing.T) {
+	for field, want := range map[string]string{
+		`'type':` + stringUUID + `,'default':''`:                         "\x00",
+		`'type':[` + stringUUID + `,'null'],'default':'none'`:            "\x00\x08none",
+		`'type':` + amount + `,'default':''`:                             "\x00",
+		`'type':{'type':'int','logicalType':'time-millis'},'default':-1`: "\x01",
+	} {
+		s := mustParse(t, record("R", `{'name':'a',`+field+`}`))
+		for _, notation := range notations {
+			if got, err := s.In(notation).Encode([]byte(`{}`), ""); err != nil || string(got) != want {
+				t.Errorf("%s in notation %d: got %q, %v; want %q", field, notation, got, err, want)
+			}
+		}
+	}
+}
+
 func TestNotations(t *testing.T) {
 	s := mustParse(t, record("R", `{'name':'a','type':`+amount+`}`, `{'name':'d','type':`+date+`}`))
 	for notation, want := range map[schema.Notation]string{
