@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -222,23 +221,20 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	logins := &loginHook{app: a, stop: stop, rejectedSince: map[int32]time.Time{}}
-	connect := func(overrides ...kgo.Opt) (*kgo.Client, error) {
-		return a.connect(ctx, slices.Concat(opts, overrides, []kgo.Opt{kgo.WithHooks(logins)})...)
-	}
-	client, err := connect()
+	client, err := a.connect(ctx, append(opts, kgo.WithHooks(logins))...)
 	if err != nil {
 		return err
 	}
+	defer client.CloseAllowingRebalance()
 	out := a.Out
 	if !a.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
 	p := &printer{
-		app: a, client: client, connect: connect, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
+		app: a, client: client, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
 		endOffsets: ends, nextOffsets: map[int32]int64{}, begun: map[int32]bool{},
 		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, logins: logins,
 	}
-	defer func() { p.client.CloseAllowingRebalance() }()
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
 	}
@@ -319,7 +315,6 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 type printer struct {
 	app         *App
 	client      *kgo.Client
-	connect     func(overrides ...kgo.Opt) (*kgo.Client, error) // returns another client like the first
 	topic       string
 	flags       consumeFlags
 	format      recordFormat
@@ -370,9 +365,6 @@ func (p *printer) run(ctx context.Context) error {
 		case ctx.Err() != nil: // interrupted
 			return p.errIfIncomplete("interrupted")
 		case fetches.NumRecords() > 0:
-			if err := p.narrowShareFetches(); err != nil {
-				return err
-			}
 			idleSince = time.Now()
 		case timedOut:
 			if err := p.logins.err(); err != nil {

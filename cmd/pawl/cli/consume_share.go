@@ -43,38 +43,16 @@ func (f consumeFlags) validateShare(changed func(flag string) bool) error {
 	return nil
 }
 
-// maxShareFetchRecords is franz-go's default.
-const maxShareFetchRecords = 500
-
 // shareOptions returns the options of a share consumer that reports to acks.
 func (f consumeFlags) shareOptions(topic string, acks *acknowledgements) []kgo.Opt {
 	opts := []kgo.Opt{kgo.ShareGroup(f.group), kgo.ConsumeTopics(topic), kgo.ShareAckCallback(acks.record)}
 	if f.count > 0 {
-		// The client fetches from one broker at a time, and so must not wait long at an idle one.
-		opts = append(opts, kgo.ShareMaxRecords(int32(min(f.count, maxShareFetchRecords))), kgo.ShareMaxRecordsStrict(),
-			kgo.FetchMaxWait(50*time.Millisecond))
+		// A record that is acquired but not printed would use up one of its deliveries, and a client cannot lower its limit
+		// without rejoining the group. It therefore fetches one record at a time from one broker at a time, and must not
+		// wait long at an idle one.
+		opts = append(opts, kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict(), kgo.FetchMaxWait(50*time.Millisecond))
 	}
 	return opts
-}
-
-// narrowShareFetches keeps a fetch from acquiring more records than --count has left, since one that is acquired but not
-// printed would use up a delivery. A client's limit is fixed, so this takes a new client. Its limit is half of what is
-// left, so that records which arrive singly need few such changes.
-func (p *printer) narrowShareFetches() error {
-	if !p.flags.share || p.flags.count == 0 {
-		return nil
-	}
-	left := p.flags.count - p.printed
-	if left >= int64(p.client.OptValue(kgo.ShareMaxRecords).(int32)) {
-		return nil
-	}
-	client, err := p.connect(kgo.ShareMaxRecords(int32(left+1) / 2))
-	if err != nil {
-		return err
-	}
-	p.client.Close()
-	p.client = client
-	return nil
 }
 
 // checkShareGroup returns an error unless a share consumer can join the group. franz-go would retry forever.
