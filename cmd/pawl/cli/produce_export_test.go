@@ -81,6 +81,13 @@ func TestCopySaysThatTimestampsAreReplaced(t *testing.T) {
 	}
 }
 
+func TestCopyOfARecordWithoutATimestampIsNotTooOld(t *testing.T) {
+	p := cluster(t)
+	p.line("topic create t --config retention.ms=1d")
+	p.ok(`{"pawl_record":1,"value":"v","timestamp":-1}`, "produce", "t", "--json")
+	p.expect("consume t --until-end --json", `"timestamp":-1,`)
+}
+
 func TestInexactCopyWarns(t *testing.T) {
 	p := cluster(t)
 	url, _ := stubRegistry(t)

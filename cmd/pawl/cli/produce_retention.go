@@ -17,6 +17,7 @@ import (
 )
 
 // checkRetention returns an error if the topic's retention has already passed for a record's explicit timestamp.
+// The timestamp -1 stands for none, and such a record expires by the time of its append.
 func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err error) {
 	if timestamp.IsZero() {
 		return nil
@@ -28,7 +29,7 @@ func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err
 	}
 	millis, err := strconv.ParseInt(p.settings["retention.ms"], 10, 64)
 	expires := strings.Contains(p.settings["cleanup.policy"], "delete") && p.settings["message.timestamp.type"] != "LogAppendTime"
-	if err != nil || !expires || millis < 0 || time.Since(timestamp).Milliseconds() <= millis {
+	if err != nil || !expires || millis < 0 || timestamp.UnixMilli() == -1 || time.Since(timestamp).Milliseconds() <= millis {
 		return nil
 	}
 	return advice.Errorf("the timestamp %s is older than %s, so the topic would delete the record at once; to keep such records, first run: "+
