@@ -134,7 +134,7 @@ func TestEmptyAddressOrFileIsRejected(t *testing.T) {
 		{"", "produce t --encode -X schema.registry.url=", `registry address ""`},
 		{brokersVariable, "topic delete t", "PAWL_BROKERS has an empty address"},
 		{registryVariable, "produce t --encode", "PAWL_REGISTRY is empty"},
-		{configVariable, "topic delete t", "names no cluster"},
+		{configVariable, "topic delete t", "PAWL_COMMAND_CONFIG is empty"},
 		{"PAWL_PROFILE", "topic delete t", "PAWL_PROFILE is empty"},
 	} {
 		t.Run(c.want, func(t *testing.T) {

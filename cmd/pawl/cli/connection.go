@@ -124,6 +124,9 @@ func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, er
 		if isSchemaCommand(cmd) && namesRegistry {
 			return profile.None, nil
 		}
+		if a.configFile == "" && a.Getenv(configVariable) == "" {
+			return "", Usage("%s is empty: want a file, or unset it", configVariable)
+		}
 		return "", Usage("the client file of --command-config or %s names no cluster: add %s to it, or give --brokers or --profile", configVariable, serversKey)
 	}
 	override := namedBrokers
