@@ -210,35 +210,73 @@ func (p *plan) resizeStep(name string, have, want topic) step {
 	}}
 }
 
-// deadLetterGroups returns, by topic, the groups that still send their dead letters there after a prune.
-func (p *plan) deadLetterGroups() map[string][]string {
-	groups, byTopic := p.want.groups, map[string][]string{}
-	if groups == nil {
-		s := *p.have
-		if err := p.cluster.readGroups(&s, nil); err != nil {
-			p.warnings = append(p.warnings, "cannot tell which groups lose their dead-letter topic: "+err.Error())
-		}
-		groups = s.groups
-	}
+// deadLetterGroups returns, by topic, the groups whose settings name it for their dead letters.
+func deadLetterGroups(groups map[string]settings) map[string][]string {
+	byTopic := map[string][]string{}
 	for _, name := range keys(groups) {
-		topic := groups[name]["errors.deadletterqueue.topic.name"].value
+		topic := groups[name][metadata.DeadLetterTopicConfig].value
 		byTopic[topic] = append(byTopic[topic], name)
 	}
 	return byTopic
 }
 
+// presentDeadLetterGroups is deadLetterGroups for the cluster's groups, even if the file does not cover them.
+func (p *plan) presentDeadLetterGroups() map[string][]string {
+	s := *p.have
+	if p.want.groups == nil {
+		if err := p.cluster.readGroups(&s, nil); err != nil {
+			p.warnings = append(p.warnings, "cannot tell which groups lose their dead-letter topic: "+err.Error())
+		}
+	}
+	return deadLetterGroups(s.groups)
+}
+
+// defaultDeadLetterTopics returns the dead-letter topics that the file lacks and no group names. The brokers create those
+// for a group's first dead letter, so no file can foresee them.
+func (p *plan) defaultDeadLetterTopics(isNamed func(topic string) bool) map[string]settings {
+	names := slices.DeleteFunc(keys(p.have.topics), func(name string) bool {
+		return has(p.want.topics, name) || !strings.HasPrefix(name, p.have.deadLetterPrefix())
+	})
+	if len(names) == 0 || !p.have.isPawl() {
+		return nil
+	}
+	// Without the permission a topic stays an extra. Pruning has already needed it.
+	topics, _ := p.cluster.readSettings(p.have, kmsg.ConfigResourceTypeTopic, metadata.FromTopic, names...)
+	maps.DeleteFunc(topics, func(name string, own settings) bool {
+		return own["errors.deadletterqueue.group.enable"].value != "true" || isNamed(name)
+	})
+	return topics
+}
+
+func (s *snapshot) deadLetterPrefix() string {
+	for _, broker := range s.brokers {
+		if value := broker["errors.deadletterqueue.topic.name.prefix"].Value; value != nil && *value != "" {
+			return *value
+		}
+	}
+	return "dlq."
+}
+
 func (p *plan) planTopicDeletions() {
-	deadLetterGroups := sync.OnceValue(p.deadLetterGroups)
+	if p.want.topics == nil {
+		return
+	}
+	present, wanted := sync.OnceValue(p.presentDeadLetterGroups), deadLetterGroups(p.want.groups)
+	unforeseen := p.defaultDeadLetterTopics(func(topic string) bool { return has(wanted, topic) || has(present(), topic) })
 	for _, name := range keys(p.have.topics) {
 		info := p.have.topicInfo[name]
 		// The id makes the plan differ if the topic is re-created before the confirmation.
 		c := change{Action: remove, Resource: "topic " + name, Detail: "id " + base64.RawURLEncoding.EncodeToString(info.TopicID[:])}
-		if p.want.topics == nil || has(p.want.topics, name) || p.have.mirrors[name] || !p.prunes(c) {
+		if has(p.want.topics, name) || p.have.mirrors[name] || has(unforeseen, name) || !p.prunes(c) {
 			continue
 		}
 		c.DeletesRecords = "all of them"
 		p.addEffects(impact.DeleteTopic(name, p.trash))
-		for _, group := range deadLetterGroups()[name] {
+		senders := wanted[name]
+		if p.want.groups == nil {
+			senders = present()[name]
+		}
+		for _, group := range senders {
 			p.effects = append(p.effects, impact.DeleteDeadLetters(name, group))
 		}
 		p.add(step{[]change{c}, "Delete on " + c.Resource, func(validateOnly bool) error {

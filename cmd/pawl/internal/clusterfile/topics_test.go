@@ -22,3 +22,23 @@ func TestTopicsAreValidatedWithTheNewDefaults(t *testing.T) {
 		t.Errorf("want two topics that inherit their retention:\n%s", after)
 	}
 }
+
+func TestDefaultDeadLetterTopicIsNoExtra(t *testing.T) {
+	const takesDeadLetters = " --config errors.deadletterqueue.group.enable=true"
+	n := start(t)
+	n.run(0, "topic create dlq.workers"+takesDeadLetters, "") // as the brokers do for a group's first dead letter
+	for _, file := range []string{"topics: {}" + end, "topics: {}\ngroups: {}" + end} {
+		n.run(0, "cluster diff", file, "0 changes")
+		n.run(0, pruneLine, file, "0 changes")
+	}
+
+	// A topic that a group names is the user's own.
+	n.run(0, "topic create dlq.named"+takesDeadLetters, "")
+	n.run(0, "group config mail --set errors.deadletterqueue.topic.name=dlq.named", "")
+	n.run(1, "cluster diff", "topics: {}"+end, "topic dlq.named", "1 extra")
+	n.run(0, pruneLine+" --dry-run", "topics: {}"+end, "topic dlq.named", "mail")
+	n.run(0, pruneLine, "topics: {}\ngroups: {}"+end, "topic dlq.named")
+	if left := n.export(); !strings.Contains(left, "dlq.workers") || strings.Contains(left, "dlq.named") {
+		t.Errorf("want only dlq.workers:\n%s", left)
+	}
+}
