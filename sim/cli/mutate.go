@@ -182,7 +182,19 @@ type mutantState struct {
 	number  int
 	outcome mutantOutcome
 	tried   [mutationStages][]runID
-	tests   int // how many were tried
+	// siblings has the numbers of all mutants in its function.
+	siblings []int
+	tests    int // how many were tried
+}
+
+// breadth counts the mutants of m's function that a run or test reaches. A high count shows that it uses that feature in earnest.
+func (m *mutantState) breadth(reaches func(number int) bool) (count int) {
+	for _, number := range m.siblings {
+		if reaches(number) {
+			count++
+		}
+	}
+	return count
 }
 
 // scratchDir holds rewritten sources and test binaries. The toolchain ignores directories that begin with _.
@@ -220,8 +232,13 @@ func (r *mutationRun) load() error {
 		return err
 	}
 	r.mutants = make([]mutantState, len(r.source.Mutants))
+	byFunction := map[[2]string][]int{}
 	for i, m := range r.source.Mutants {
-		r.mutants[i] = mutantState{Mutant: m, number: i + 1}
+		function := [2]string{m.File, m.Func}
+		byFunction[function] = append(byFunction[function], i+1)
+	}
+	for i, m := range r.source.Mutants {
+		r.mutants[i] = mutantState{Mutant: m, number: i + 1, siblings: byFunction[[2]string{m.File, m.Func}]}
 		inPackages := len(r.packages) == 0 || slices.Contains(r.packages, m.Package())
 		if inPackages && (r.since == "" || anyIn(m.Lines, changed[m.File])) {
 			r.selected = append(r.selected, &r.mutants[i])
@@ -452,19 +469,15 @@ func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
 	return nil
 }
 
-// simulate tries the runs of a stage on a mutant until one kills it or does not finish. It prefers the runs that
-// reach the most mutants of its function, which use that feature in earnest, and then short runs that reach it often.
+// simulate tries the runs of a stage on a mutant until one kills it or does not finish. It prefers the runs with the
+// greatest breadth, and then short runs that reach it often.
 func (r *mutationRun) simulate(worker *probeWorker, m *mutantState, stage mutationStage) error {
 	runs := slices.DeleteFunc(slices.Clone(r.passing[stage]), func(run *probe) bool {
 		return run.ReachCounts[m.number] == 0 || slices.Contains(m.tried[stage], run.id())
 	})
 	breadth := map[*probe]int{}
-	for i := range r.mutants {
-		if other := &r.mutants[i]; other.Func == m.Func && other.File == m.File {
-			for _, run := range runs {
-				breadth[run] += min(1, int(run.ReachCounts[other.number]))
-			}
-		}
+	for _, run := range runs {
+		breadth[run] = m.breadth(func(number int) bool { return run.ReachCounts[number] > 0 })
 	}
 	slices.SortStableFunc(runs, func(a, b *probe) int {
 		// This compares Events/ReachCounts, cross-multiplied to stay in integers.

@@ -25,7 +25,7 @@ import (
 type packageTests struct {
 	binary  string
 	dir     string        // of the package
-	passing []packageTest // without a mutant; those that reach the fewest mutants first
+	passing []packageTest // without a mutant
 	failing []string      // without a mutant, and therefore not used
 }
 
@@ -56,7 +56,6 @@ func loadPackageTests(source *mutate.Source, root, pkg, scratch string) (*packag
 			return nil, fmt.Errorf("%s of %s: %w", name, pkg, err)
 		}
 	}
-	slices.SortStableFunc(tests.passing, func(a, b packageTest) int { return cmp.Compare(len(a.reached), len(b.reached)) })
 	return tests, nil
 }
 
@@ -91,21 +90,22 @@ func (p *packageTests) addBaseline(name string) error {
 	return nil
 }
 
-// try runs up to limit of the tests that reach a mutant, until one does not pass. A test that reaches few mutants comes first, since
-// it is usually quick and written for that code.
+// try runs up to limit of the tests that reach a mutant, until one does not pass. It prefers those with the greatest breadth, and
+// then those that reach the fewest mutants, which are usually quick.
 func (p *packageTests) try(m *mutantState, limit int) error {
-	for _, test := range p.passing {
-		if !test.reached[m.number] {
-			continue
-		}
-		limit--
+	breadth := func(test packageTest) int { return m.breadth(func(number int) bool { return test.reached[number] }) }
+	tests := slices.DeleteFunc(slices.Clone(p.passing), func(test packageTest) bool { return !test.reached[m.number] })
+	slices.SortStableFunc(tests, func(a, b packageTest) int {
+		return cmp.Or(cmp.Compare(breadth(b), breadth(a)), cmp.Compare(len(a.reached), len(b.reached)))
+	})
+	for _, test := range tests[:min(limit, len(tests))] {
 		result, err := p.run(test.name, 10*time.Second+5*test.took, fmt.Sprintf("%s=%d", lever.MutantVariable, m.number))
 		if err != nil {
 			return err
 		}
 		m.tests++
 		m.outcome = max(m.outcome, result)
-		if result != survived || limit == 0 {
+		if result != survived {
 			break
 		}
 	}

@@ -120,6 +120,7 @@ func TestPackageTestsDecideTheSurvivorsOfSimulations(t *testing.T) {
 	}
 	// The tests count for a package that encloses the mutant's too.
 	r := mutationRun{tests: map[string]func() (*packageTests, error){"sim/mutate": func() (*packageTests, error) { return tests, nil }}}
+	r.maxTests = 1
 	want := map[string]mutantOutcome{"checked": killedByTest, "unchecked": survived, "unused": unreached}
 	for i, mutant := range source.Mutants {
 		if mutant.Func == "wait" {
