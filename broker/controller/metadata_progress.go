@@ -42,18 +42,30 @@ func (s *Sessions) StandsStill(n metadata.NodeID, now clock.Instant) bool {
 	return sess != nil && now.Sub(sess.progress.movedAt) >= s.cfg.Timeout && sess.progress.applied < sess.progress.committed
 }
 
-// ExcuseFullDisk keeps a broker with a full disk from standing still, unless a replica with space could take its place in an
-// ISR. Fencing it would otherwise only stop its reads. It must precede ObserveRequest for each heartbeat.
+// ExcuseFullDisk keeps a broker with a full disk from standing still if fencing it would only stop its reads. Any other
+// would just give clients old metadata. It must precede ObserveRequest for each heartbeat.
 func (s *Sessions) ExcuseFullDisk(image metadata.Image, n metadata.NodeID, now clock.Instant) {
 	if !s.StandsStill(n, now) || !diskFull(image, n) {
 		return
 	}
-	for p := range image.PartitionsOf(n) {
-		canReplace := func(other metadata.NodeID) bool { return canLead(image, p, other) && !replicaDiskFull(image, p, other) }
-		if slices.Contains(p.ISR, n) && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), canReplace) {
-			return
-		}
+	if isIrreplaceable(image, n) {
+		assert.Reached("controller: full broker stays unfenced although its metadata stands still")
+		s.byNode[n].progress.movedAt = now
 	}
-	assert.Reached("controller: full broker stays unfenced although its metadata stands still")
-	s.byNode[n].progress.movedAt = now
+}
+
+// isIrreplaceable reports whether a broker is in some ISR, and no replica with space could take its place in any.
+func isIrreplaceable(image metadata.Image, n metadata.NodeID) bool {
+	isInSync := false
+	for p := range image.PartitionsOf(n) {
+		if !slices.Contains(p.ISR, n) {
+			continue
+		}
+		canReplace := func(other metadata.NodeID) bool { return canLead(image, p, other) && !replicaDiskFull(image, p, other) }
+		if slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), canReplace) {
+			return false
+		}
+		isInSync = true
+	}
+	return isInSync
 }

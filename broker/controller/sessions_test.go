@@ -447,3 +447,35 @@ func TestNoBrokerIsFencedWithAValidLease(t *testing.T) {
 		t.Repeat(rapid.StateMachineActions(l))
 	})
 }
+
+func TestFullBrokerIsExcusedOnlyIfFencingWouldStopItsReads(t *testing.T) {
+	const full = 1
+	for _, c := range []struct {
+		name          string
+		replicas, isr []metadata.NodeID
+		isExcused     bool
+	}{
+		{"the only replica", []metadata.NodeID{full}, []metadata.NodeID{full}, true},
+		{"beside a replica with space", []metadata.NodeID{full, 2}, []metadata.NodeID{full, 2}, false},
+		{"outside the ISR", []metadata.NodeID{2, full}, []metadata.NodeID{2}, false},
+		{"without replicas", []metadata.NodeID{2}, []metadata.NodeID{2}, false},
+	} {
+		topic := metadata.TopicID{15: 9}
+		m, _, err := metadata.Apply(someBrokers(t, 3), 2, []metadata.Record{
+			&metadata.RegisterBroker{Node: full, Epoch: full, DiskFull: true},
+			&metadata.AddTopic{ID: topic, Name: "t"},
+			&metadata.Partition{Topic: topic, Replicas: c.replicas, ISR: c.isr, Leader: c.isr[0]},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := newSessions()
+		s.Activate(m, ms(1000))
+		s.ObserveRequest(beat(full, full), ms(2000))
+		s.byNode[full].progress.committed = 2
+		s.ExcuseFullDisk(m, full, ms(60_000))
+		if got := !s.StandsStill(full, ms(60_000)); got != c.isExcused {
+			t.Errorf("%s: excused is %t, want %t", c.name, got, c.isExcused)
+		}
+	}
+}
