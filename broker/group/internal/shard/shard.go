@@ -46,26 +46,34 @@ type Shard struct {
 	formerLeaseEnd clock.Instant
 
 	topicBatchBytes int // max.message.bytes of __consumer_offsets; 0 before SetImage
-	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0. Negative is highest.
+	// longestRetention is the highest offsets.retention.minutes among nodes that differ in it, or 0.
 	longestRetention time.Duration
+	anyKeepsOffsets  bool // one of those nodes has -1
 }
 
 // KeepsOffsets reports whether the offsets of an empty group outlast Retention, as they do by default.
-func (s *Shard) KeepsOffsets() bool { return s.Config.Retention < 0 || s.longestRetention < 0 }
+func (s *Shard) KeepsOffsets() bool { return s.Config.Retention < 0 || s.anyKeepsOffsets }
 
 // Retention returns how long unused offsets are kept. It is the same on all nodes, so that a new coordinator expires none early.
 func (s *Shard) Retention() time.Duration {
 	if s.KeepsOffsets() {
-		return 7 * 24 * time.Hour // Kafka's default
+		return max(7*24*time.Hour, s.longestRetention) // Kafka's default
 	}
 	return max(s.Config.Retention, s.longestRetention)
 }
 
 func (s *Shard) readLongestRetention() {
-	s.longestRetention = 0
+	s.longestRetention, s.anyKeepsOffsets = 0, false
 	for _, d := range s.Image.NodeDefaults() {
 		if d.Name == "offsets.retention.minutes" && len(d.Values) > 1 {
 			minutes, _ := strconv.Atoi(d.Safest)
+			s.anyKeepsOffsets = minutes < 0
+			if s.anyKeepsOffsets { // that covers only empty groups, so the other nodes' values still count
+				for _, value := range d.Values {
+					limit, _ := strconv.Atoi(value)
+					minutes = max(minutes, limit)
+				}
+			}
 			s.longestRetention = time.Duration(min(int64(minutes), math.MaxInt64/int64(time.Minute))) * time.Minute
 		}
 	}
