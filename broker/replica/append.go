@@ -20,14 +20,13 @@ type pendingAppend struct {
 // the batches to the disk at once and in order, and report each result with AppendSynced or AppendFailed.
 //
 // ticket is the caller's id for this produce. Unless Produce returns an error, it comes back in exactly one
-// entry of Out.Done. If acksAll is set, that happens when the batch is committed; otherwise when
-// it is synced locally.
-func (r *Replica) Produce(b record.Batch, acksAll bool, ticket Ticket) (record.Offset, error) {
-	return r.ProduceBatches([]record.Batch{b}, acksAll, ticket)
+// entry of Out.Done.
+func (r *Replica) Produce(b record.Batch, acks Acks, ticket Ticket) (record.Offset, error) {
+	return r.ProduceBatches([]record.Batch{b}, acks, ticket)
 }
 
 // ProduceBatches is Produce for one or more batches that form one append.
-func (r *Replica) ProduceBatches(batches []record.Batch, acksAll bool, ticket Ticket) (record.Offset, error) {
+func (r *Replica) ProduceBatches(batches []record.Batch, acks Acks, ticket Ticket) (record.Offset, error) {
 	if !r.IsActiveLeader() {
 		return 0, ErrNotLeader
 	}
@@ -37,7 +36,8 @@ func (r *Replica) ProduceBatches(batches []record.Batch, acksAll bool, ticket Ti
 		next = b.NextOffset()
 	}
 	r.beginAppend(batches[0], next)
-	r.addPending(base, r.logEnd, acksAll, ticket)
+	r.noteAcks(r.logEnd, acks)
+	r.addPending(base, r.logEnd, acks == AcksAll, ticket)
 	r.checkInvariants()
 	return base, nil
 }

@@ -169,14 +169,18 @@ func (n *node) produce() {
 		return
 	}
 	ticket, acksAll := replica.Ticket(n.w.Uint64()), !n.r.UnderMinISR() && !n.w.OneIn(4)
+	acks := replica.AcksAll
+	if !acksAll {
+		acks = replica.Acks(ticket % 2) // AcksNone or AcksOne
+	}
 	if end := record.Offset(len(n.log) - n.w.IntN(3)); end > 0 && n.w.OneIn(6) {
 		n.produces[ticket] = produce{n.log[:end], acksAll}
-		n.r.Await(end-1, end, acksAll, ticket, &n.out)
+		n.r.Await(end-1, end, acks, ticket, &n.out)
 		n.act()
 		return
 	}
 	b := slices.Clone(oneRecord)
-	_, err := n.r.Produce(b, acksAll, ticket)
+	_, err := n.r.Produce(b, acks, ticket)
 	n.w.Require(err == nil, "produce: %v", err)
 	n.log = append(slices.Clip(n.log), b.LeaderEpoch())
 	n.jobs, n.produces[ticket] = append(n.jobs, diskJob{result: n.log}), produce{n.log, acksAll}

@@ -7,24 +7,31 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// Acks is the acks field of a Produce request.
+type Acks int16
+
+const (
+	AcksAll  Acks = -1 // the produce completes when it is committed
+	AcksNone Acks = 0  // it completes when it is synced locally, but the producer is not told
+	AcksOne  Acks = 1  // it completes when it is synced locally
+)
+
 // pendingProduce is a produced batch that waits for its acknowledgement.
 type pendingProduce struct {
 	ticket      Ticket        // the caller's id for the produce, returned in its Done
 	base        record.Offset // the batch's base offset
 	recordCount int32
-	acksOne     bool // completes when synced locally (acks=1) rather than when committed
+	acksOne     bool // completes when synced locally (acks=1 or 0) rather than when committed
 }
 
 // next returns the offset after the batch.
 func (p *pendingProduce) next() record.Offset { return p.base + record.Offset(p.recordCount) }
 
 // Await registers ticket for records that were appended earlier at [base, next), such as
-// a duplicate batch. If acksAll is set, the ticket completes when they are committed;
-// otherwise when they are synced locally. It may complete in this call.
-func (r *Replica) Await(base, next record.Offset, acksAll bool, ticket Ticket, out *Out) {
-	if !acksAll {
-		r.acksOneEnd = max(r.acksOneEnd, next)
-	}
+// a duplicate batch. It may complete in this call.
+func (r *Replica) Await(base, next record.Offset, acks Acks, ticket Ticket, out *Out) {
+	r.noteAcks(next, acks)
+	acksAll := acks == AcksAll
 	if (acksAll && next <= r.highWatermark) || (!acksAll && next <= r.synced) {
 		out.Done = append(out.Done, Done{Ticket: ticket, Base: base})
 		return
@@ -43,7 +50,14 @@ func (r *Replica) addPending(base, next record.Offset, acksAll bool, ticket Tick
 	r.pending = append(r.pending, pendingProduce{})
 	copy(r.pending[i+1:], r.pending[i:])
 	r.pending[i] = pendingProduce{ticket: ticket, base: base, recordCount: int32(next - base), acksOne: !acksAll}
-	if !acksAll {
+}
+
+// noteAcks raises the bounds of the produces that need no commit, for one that ends at next.
+func (r *Replica) noteAcks(next record.Offset, acks Acks) {
+	if acks != AcksAll {
+		r.syncOnlyEnd = max(r.syncOnlyEnd, next)
+	}
+	if acks == AcksOne {
 		r.acksOneEnd = max(r.acksOneEnd, next)
 	}
 }
@@ -63,7 +77,7 @@ func (r *Replica) completePending(out *Out) {
 		}
 		// This entry must wait. Later ones end no earlier, so they are not committed either, and can complete
 		// only if they have acks=1 and are synced.
-		if next > min(r.synced, r.acksOneEnd) {
+		if next > min(r.synced, r.syncOnlyEnd) {
 			break
 		}
 		r.pending[kept] = p

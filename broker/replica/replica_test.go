@@ -101,7 +101,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 	case "produce":
 		s.ticket++
 		b := batch(int32(s.num(d, "records", 1)))
-		base, err := r.Produce(b, s.num(d, "acks", -1) < 0, s.ticket)
+		base, err := r.Produce(b, Acks(s.num(d, "acks", -1)), s.ticket)
 		if err != nil {
 			fmt.Fprintf(&s.sb, "error: %v\n", err)
 			break
@@ -109,7 +109,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 		fmt.Fprintf(&s.sb, "append [%d,%d) epoch=%d ticket=%d\n", base, b.NextOffset(), b.LeaderEpoch(), s.ticket)
 	case "await":
 		s.ticket++
-		r.Await(record.Offset(s.num(d, "base", 0)), record.Offset(s.num(d, "next", 0)), s.num(d, "acks", -1) < 0, s.ticket, out)
+		r.Await(record.Offset(s.num(d, "base", 0)), record.Offset(s.num(d, "next", 0)), Acks(s.num(d, "acks", -1)), s.ticket, out)
 		fmt.Fprintf(&s.sb, "ticket=%d\n", s.ticket)
 	case "show":
 		r.MakeVisible(record.Offset(s.num(d, "to", int64(r.logEnd))))
@@ -262,7 +262,7 @@ func TestRejectingAVisibleAppendPanics(t *testing.T) {
 		n := Node{Self: 1}
 		r.Assigned(&PartitionState{Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2}, MinISR: 1}, &n, 0, &out)
 		for range 2 {
-			if _, err := r.Produce(batch(1), true, 1); err != nil {
+			if _, err := r.Produce(batch(1), AcksAll, 1); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -133,7 +133,7 @@ func newBatch() record.Batch { return record.NewBuilder().Append(0, nil, nil).Bu
 // produce appends a record with acks=all, which followers may fetch at once.
 func (p *process) produce(value uint8) {
 	b := newBatch()
-	if _, err := p.replica.Produce(b, true, replica.Ticket(value)); err == nil {
+	if _, err := p.replica.Produce(b, replica.AcksAll, replica.Ticket(value)); err == nil {
 		p.log = append(p.log, entry{uint8(b.LeaderEpoch()), value})
 		p.replica.MakeVisible(b.NextOffset())
 	}
