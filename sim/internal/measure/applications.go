@@ -164,13 +164,22 @@ func (r *run) addApplication(kind ApplicationKind, node int, key kclient.Coordin
 	return a
 }
 
-// haltApplications ends the applications, and their outages in progress.
-func (r *run) haltApplications() {
+// noteOngoingOutages must be called when the load ends.
+func (r *run) noteOngoingOutages() {
 	for _, a := range r.applications {
 		const ongoing = true
 		a.noteOutage(ongoing)
+	}
+}
+
+func (r *run) haltApplications() {
+	for _, a := range r.applications {
 		a.client.Halt()
 	}
+}
+
+func (a *application) subject() string {
+	return fmt.Sprintf("the %s of %s", a.result.Kind, a.partition)
 }
 
 func (a *application) repeat(commit func() bool) {

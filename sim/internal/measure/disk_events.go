@@ -65,8 +65,7 @@ func (r *run) losesDisk() bool {
 	return r.Scenario != nil && r.Scenario.Has(scenariofile.EmptyDisk, scenariofile.RestoreDisk)
 }
 
-// needsRecovery reports whether a scenario's lost disk has taken committed records of a partition with it. The simulated
-// operator does not recover such a partition.
-func needsRecovery(c *cluster.Cluster, p history.Partition) bool {
+// lostLastCopy reports whether a scenario's lost disk has taken committed records of a partition with it.
+func lostLastCopy(c *cluster.Cluster, p history.Partition) bool {
 	return c.Scenario != nil && c.Exempt.Holds(exempt.Partition(p), exempt.LastCopyLost)
 }

@@ -93,7 +93,7 @@ func (r *run) askHealth() {
 }
 
 // awaitReports gives health the time to report the absent nodes' logs, before the operator acts on them.
-// An unsynced partition that may need an unclean election because of an emptied disk gets none, and so need not recover.
+// An unsynced partition that has no leader because of an emptied disk has lost its last copy.
 func (r *run) awaitReports() {
 	const reportTime = 10 * time.Second
 	if !r.losesDisk() || r.Ended() {
@@ -218,7 +218,7 @@ func (r *run) judgements() (all []Judgement) {
 	for _, h := range r.histories {
 		j, name := r.judge(h), h.Partition.String()
 		j.Stopped = slices.ContainsFunc(r.stalls, func(s Stall) bool { return s.Subject == name })
-		j.Repaired = slices.ContainsFunc(r.OperatorSteps, func(s cluster.OperatorStep) bool { return s.Partition == name })
+		j.Repaired = r.wasRepaired(h)
 		if j.Stopped || j.Situations[0] != Ordinary || j.Violation() != "" {
 			all = append(all, j)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 )
 
@@ -76,6 +77,20 @@ func (r *run) usableEnds(replicas []metadata.NodeID) (largest []metadata.NodeID)
 		}
 	}
 	return largest
+}
+
+// cannotCommit reports whether no replica of a partition reaches min.insync.replicas working ones, counting itself. Unlike
+// the situation FewReplicas, it counts a replica that may work in spite of its fault.
+func (r *run) cannotCommit(name history.Partition) bool {
+	h := r.history(name)
+	stopsReplica := func(a scenariofile.Action) bool {
+		return !a.OnLinks() && a != scenariofile.SlowDisk && a != scenariofile.UnmountJournal
+	}
+	working := slices.DeleteFunc(r.replicas(h), func(node metadata.NodeID) bool { return r.hasLasting(node, stopsReplica) })
+	return !slices.ContainsFunc(working, func(leader metadata.NodeID) bool {
+		linked := slices.DeleteFunc(slices.Clone(working), func(node metadata.NodeID) bool { return !r.isLinked(leader, node) })
+		return len(linked) >= h.MinISR
+	})
 }
 
 // lacksOnlyLinks reports whether a partition would have enough replicas without the mutual events.

@@ -12,7 +12,6 @@ package measure
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -99,12 +98,16 @@ func Run(p *plan.Plan, extensions *workload.Set, faults *fault.Injector, visit f
 		r.group.sample()
 		return c.Scenario != nil && r.recovery.sample(r)
 	})
-	r.haltApplications()
+	r.noteOngoingOutages()
 	cost := r.costSince(costBefore)
 	if c.Scenario != nil {
 		r.askHealth()
 		r.controllers = r.possibleControllers()
 		r.stalls = r.findStalls()
+	}
+	mustResume := r.mustResume()
+	if !mustResume {
+		r.haltApplications()
 	}
 	faults.Stop()
 	if c.Scenario != nil {
@@ -112,8 +115,9 @@ func Run(p *plan.Plan, extensions *workload.Set, faults *fault.Injector, visit f
 		r.awaitReports()
 	}
 	faults.StartRepairs()
-	if slices.ContainsFunc(r.histories, func(h *commitHistory) bool { return h.reported }) {
-		r.RunFor(cluster.SettleTime) // the records above the high watermark are readable once the replica has rejoined
+	if mustResume {
+		r.awaitResumption()
+		r.haltApplications()
 	}
 
 	r.Await("records are still unacknowledged after the faults", r.producer.idle)
@@ -121,7 +125,7 @@ func Run(p *plan.Plan, extensions *workload.Set, faults *fault.Injector, visit f
 	// A request that the producer has given up must not commit during the final read. A run with a consumer
 	// group skips this wait.
 	r.Await("nodes still have requests in progress after the producer is idle", func() bool { return r.group != nil || r.Quiescent() })
-	r.AwaitConvergence()
+	r.awaitConvergence()
 	if checks.IsOff(checks.Liveness) { // a cluster that does not recover may still be readable
 		r.LivenessFailure = ""
 	}

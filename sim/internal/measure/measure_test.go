@@ -86,6 +86,16 @@ func TestOnlyPermittedLossAndDuplicatesPass(t *testing.T) {
 	}
 }
 
+func TestNoEarlierLossExcusesARecordAfterTheRepair(t *testing.T) {
+	c := cluster.New(1, baseline(t, "unclean.leader.election.enable=true"))
+	c.Check.Unclean++
+	r := &run{Cluster: c, partitions: partitionsOf(topicsOf(c)), producer: &producer{records: []offeredRecord{{acked: true, afterRepair: true}}}}
+	r.checkRecords([]int{0})
+	if c.Check.First() == nil {
+		t.Error("the record may be lost")
+	}
+}
+
 func TestRecoveryLastsUntilEveryPartitionHasAcknowledged(t *testing.T) {
 	records := []offeredRecord{
 		{offeredAt: 0, acked: true, ackedAt: 900},

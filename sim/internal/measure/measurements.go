@@ -81,7 +81,7 @@ type GroupMeasurements struct {
 
 // measurements summarizes a finished run. copies says how often the topic holds each offered record.
 func (r *run) measurements(copies []int, faults []plan.Fault) *Measurements {
-	records := r.producer.records
+	records := r.producer.loadRecords()
 	m := &Measurements{Offered: len(records), Faults: len(faults), Reported: r.Reported}
 	var latencies []time.Duration
 	for i, rec := range records {
@@ -114,7 +114,7 @@ func (r *run) measurements(copies []int, faults []plan.Fault) *Measurements {
 		m.Group.Partitions = int(r.Config.Partitions)
 	}
 	if r.Scenario != nil {
-		m.Scenario = r.outcome(copies)
+		m.Scenario = r.outcome(copies[:len(records)])
 	}
 	return m
 }

@@ -33,6 +33,8 @@ const (
 type offeredRecord struct {
 	partition int
 	offeredAt clock.Instant
+	// afterRepair says that the record is no part of the load, and was offered once the cluster had recovered.
+	afterRepair bool
 	// acked says that the producer considers the record delivered, since ackedAt. The successful attempt went
 	// to the node with the index ackedBy, at sentAt.
 	acked           bool
@@ -89,7 +91,7 @@ func (p *producer) ready() bool {
 }
 
 func (p *producer) idle() bool {
-	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return len(s.inFlight) > 0 && !needsRecovery(p.Cluster, s.partition.Partition) })
+	return !slices.ContainsFunc(p.senders, func(s *sender) bool { return len(s.inFlight) > 0 })
 }
 
 // start offers records to the partitions in turn for a time.
@@ -151,6 +153,24 @@ func (p *producer) offer() {
 	}
 }
 
+// offerAfterRepair offers a last record to each partition, and returns those records.
+func (p *producer) offerAfterRepair() []offeredRecord {
+	first := len(p.records)
+	for i := range p.senders {
+		p.offer()
+		p.records[first+i].afterRepair = true
+	}
+	return p.records[first:]
+}
+
+// loadRecords omits the records of offerAfterRepair, which are not measured.
+func (p *producer) loadRecords() []offeredRecord {
+	if i := slices.IndexFunc(p.records, func(rec offeredRecord) bool { return rec.afterRepair }); i >= 0 {
+		return p.records[:i]
+	}
+	return p.records
+}
+
 // nextBatch ends the current batch, and sends the next if records are queued.
 func (s *sender) nextBatch() {
 	for len(s.queued) > 0 && s.expired(s.queued[0]) {
@@ -172,13 +192,18 @@ func (s *sender) expired(index int) bool {
 	return s.Kernel.Now().Sub(s.records[index].offeredAt) > timeout
 }
 
+func (s *sender) awaitsCommits() bool { return s.partition.Acks == int(workloads.AcksAll) }
+
+func (s *sender) sinceAck() time.Duration { return s.Kernel.Now().Sub(max(s.ackedAt, s.LoadStart)) }
+
+func (s *sender) stopped() bool { return len(s.inFlight) > 0 && s.sinceAck() >= quietPeriod }
+
 func (s *sender) needsIdentity() bool { return s.partition.idempotent(s.Cluster) && s.identity == nil }
 
 // attempt sends the batch once it has a producer id and a leader. Without a batch it only gets those.
 func (s *sender) attempt() {
 	node := s.conns.Leader(s.partition.Partition)
 	switch {
-	case s.FaultsEnded && needsRecovery(s.Cluster, s.partition.Partition):
 	case len(s.inFlight) > 0 && s.expired(s.inFlight[0]):
 		s.identity = nil // the batch may have been stored, so its sequence numbers cannot be used again
 		s.nextBatch()
@@ -235,7 +260,7 @@ func (s *sender) handleProduce(got *kmsg.ProduceResponseTopicPartition, node int
 	p := s.partition.Partition
 	switch got.ErrorCode {
 	case 0:
-		if s.partition.Acks == int(workloads.AcksAll) {
+		if s.awaitsCommits() {
 			s.Check.Acked(p, record.Offset(got.BaseOffset), s.batch)
 		}
 		s.acknowledge(node, sentAt, history.Offset(got.BaseOffset))

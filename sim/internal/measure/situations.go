@@ -78,14 +78,23 @@ type facts struct {
 	hasWitness bool
 }
 
-// situations returns those that apply to a partition.
-func (f facts) situations() (all []Situation) {
-	// The missing replicas suffice for a commit, and no other can show that they have made none.
+// lacksNewest reports whether the missing replicas suffice for a commit, and no other can show that they have made none.
+func (f facts) lacksNewest() bool {
 	missing := f.absent + f.emptied + f.remounted
 	mayTrail := f.QuorumCommit && missing > f.Replication/2
 	// Replicas that lose unsynced writes while the leader seems to run are forgotten as former members.
 	onlyAbsentIsComplete := f.lostWrites && f.outlived && !f.hasCurrent && !f.QuorumCommit
-	lacksNewest := (missing >= f.MinISR && (!f.hasCurrent || mayTrail) || onlyAbsentIsComplete) && !f.Unclean
+	return (missing >= f.MinISR && (!f.hasCurrent || mayTrail) || onlyAbsentIsComplete) && !f.Unclean
+}
+
+// mustHaveLeader reports whether a healthy replica must lead, and so take writes with acks=1, even if too few remain for a commit.
+func (f facts) mustHaveLeader() bool {
+	return f.hasMajority && f.absent < f.Replication && !f.lacksNewest()
+}
+
+// situations returns those that apply to a partition.
+func (f facts) situations() (all []Situation) {
+	lacksNewest := f.lacksNewest()
 	switch {
 	case !f.hasMajority:
 		all = append(all, NoMajority)

@@ -5,7 +5,6 @@ package measure
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -29,6 +28,8 @@ type Stall struct {
 	Subject string `json:"subject"`
 	// Reason says why it need not resume. It is empty if it should have.
 	Reason StallReason `json:"reason,omitempty"`
+	// Required says that min.insync.replicas forbids the commit for which the client waits, so the stop needs no excuse.
+	Required bool `json:"required,omitempty"`
 	// HiddenFrom names the monitoring that fails to show a stopped partition, if any.
 	HiddenFrom string `json:"hidden_from,omitempty"`
 }
@@ -59,24 +60,43 @@ const (
 
 func (r *run) findStalls() (stalls []Stall) {
 	for _, s := range r.producer.senders {
-		waited := r.Kernel.Now().Sub(max(s.ackedAt, r.LoadStart))
-		if len(s.inFlight) == 0 || waited < quietPeriod {
-			continue
+		if s.stopped() {
+			stalls = append(stalls, r.senderStall(s))
 		}
-		p := s.partition.Partition
-		stall := Stall{Subject: p.String(), Reason: r.stallReason(p)}
-		if min(waited, r.sinceLastChange()) >= reportWithin {
-			stall.HiddenFrom = r.hiddenFrom(p)
-		}
-		stalls = append(stalls, stall)
 	}
 	for _, a := range r.applications {
 		if a.stopped() {
-			subject := fmt.Sprintf("the %s of %s", a.result.Kind, a.partition)
-			stalls = append(stalls, Stall{Subject: subject, Reason: cmp.Or(r.stallReason(a.partition), r.stallReason(a.statePartition()))})
+			stalls = append(stalls, r.applicationStall(a))
 		}
 	}
 	return stalls
+}
+
+func (r *run) senderStall(s *sender) Stall {
+	p := s.partition.Partition
+	stall := Stall{Subject: p.String(), Reason: r.stallReason(p), Required: s.awaitsCommits() && r.cannotCommit(p)}
+	lacksReplicas := stall.Reason == fewReplicas || stall.Reason == splitReplicas
+	if lacksReplicas && !s.awaitsCommits() && r.facts(r.history(p)).mustHaveLeader() {
+		stall.Reason = r.reasonBeyondSituation(p)
+	}
+	if min(s.sinceAck(), r.sinceLastChange()) >= reportWithin {
+		stall.HiddenFrom = r.hiddenFrom(p)
+	}
+	return stall
+}
+
+// applicationStall does not let the situation of a partition excuse its application while that partition commits records.
+func (r *run) applicationStall(a *application) Stall {
+	reason := r.stallReason(a.partition)
+	s := r.producer.senders[slices.IndexFunc(r.partitions, func(p partition) bool { return p.Partition == a.partition })]
+	if s.awaitsCommits() && !s.stopped() && s.ackedAt > a.dueAt.Add(quietPeriod) {
+		reason = r.reasonBeyondSituation(a.partition)
+	}
+	return Stall{
+		Subject:  a.subject(),
+		Reason:   cmp.Or(reason, r.stallReason(a.statePartition())),
+		Required: r.cannotCommit(a.statePartition()) || a.result.Kind == Transactions && r.cannotCommit(a.partition),
+	}
 }
 
 func (r *run) sinceLastChange() time.Duration {
@@ -104,6 +124,11 @@ func (r *run) stallReason(name history.Partition) StallReason {
 	case reason != "":
 		return reason
 	}
+	return r.reasonBeyondSituation(name)
+}
+
+// reasonBeyondSituation explains a stop that the situation of a partition does not allow, or returns "".
+func (r *run) reasonBeyondSituation(name history.Partition) StallReason {
 	p, _ := cluster.FindPartition(r.Check.Newest(), name)
 	if r.sinceLastChange() < ResumeWithin {
 		return cmp.Or(r.knownLimit(p), endedEarly)

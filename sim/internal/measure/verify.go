@@ -35,14 +35,9 @@ func (r *run) readPartition(index int, copies []int) {
 	p := r.partitions[index].Partition
 	// end becomes the high watermark. It starts at 1 only to force the first fetch.
 	next, end := record.Offset(0), record.Offset(1)
-	giveUpAt := r.Kernel.Now().Add(cluster.SettleTime)
 	for next < end && !r.Failed() {
 		r.retry(fmt.Sprintf("%s cannot be read after the faults", p), func() error {
 			resp, err := r.admin.Send(kafka.LeaderOf(p), kafka.FetchRequest(p, next, 1<<20))
-			if err != nil && needsRecovery(r.Cluster, p) && r.Kernel.Now() > giveUpAt {
-				end = next // the rest counts as lost
-				return nil
-			}
 			if err != nil {
 				return err
 			}
@@ -137,6 +132,9 @@ func (r *run) checkRecords(copies []int) {
 func (r *run) mayLose(rec *offeredRecord) bool {
 	acks := r.partitions[rec.partition].Acks
 	failedOver := acks == 1 && r.leaders.otherLedSince(rec.partition, rec.ackedBy, rec.sentAt)
+	if rec.afterRepair {
+		return acks == 0 || failedOver
+	}
 	leaderLostDisk := acks == 1 && (r.Config.Destroys() || r.losesDisk())
 	return acks == 0 || failedOver || leaderLostDisk || r.partitions[rec.partition].mayLoseCommitted(r.Cluster)
 }
@@ -148,7 +146,7 @@ func (p partition) mayLoseCommitted(c *cluster.Cluster) bool {
 	// of an unsynced log is trusted like a shortened one.
 	hadUncleanElection := p.Unclean && c.Check.Unclean > 0
 	lostUnsyncedTail := p.Unsynced && (c.Check.Shortened > 0 || c.Scenario != nil && c.Scenario.Has(scenariofile.RestoreDisk))
-	return hadUncleanElection || lostUnsyncedTail || needsRecovery(c, p.Partition) || c.Scenario == nil && c.DataLost()
+	return hadUncleanElection || lostUnsyncedTail || lostLastCopy(c, p.Partition) || c.Scenario == nil && c.DataLost()
 }
 
 // leaderHistory records which nodes have led each partition.

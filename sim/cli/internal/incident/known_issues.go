@@ -4,11 +4,13 @@ package incident
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/knownissue"
 	"github.com/pawlbroker/pawl/sim/cli/internal/tally"
+	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
 // FromScenario returns an incident that runs a scenario file as it is, and has the verdict of a sequence.
@@ -73,7 +75,7 @@ func (r Result) class(hasChecksOff bool) tally.Class {
 		return tally.EndedEarly
 	case len(r.Unchecked) > 0 || hasChecksOff:
 		return tally.Waived
-	case len(r.Outcome.Stalls) > 0:
+	case slices.ContainsFunc(r.Outcome.Stalls, func(s measure.Stall) bool { return !s.Required }):
 		return tally.Excused
 	}
 	return tally.Checked

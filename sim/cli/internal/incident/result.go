@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
@@ -108,7 +109,13 @@ func (in Incident) NewResult(seed uint64, verdict, problem string, m *sim.Measur
 		return r
 	}
 	o := m.Scenario
-	f := Figures{lost: float64(m.Lost), elections: float64(o.Elections), controllers: float64(o.ControllerElections), repairs: float64(len(o.OperatorSteps))}
+	f := Figures{lost: float64(m.Lost), elections: float64(o.Elections), controllers: float64(o.ControllerElections)}
+	for _, s := range o.OperatorSteps {
+		// The simulator of a baseline may leave a partition that has lost its last copy as it is. That loss has its own figure.
+		if s.Justification != string(exempt.LastCopyLost) {
+			f[repairs]++
+		}
+	}
 	var measured [transact + 1]bool
 	addClient := func(column int, stopped float64) {
 		f[column], measured[column] = max(f[column], stopped), true

@@ -22,7 +22,7 @@ func (r Result) lastingHarms() lastingHarms {
 			losing++
 		}
 	}
-	return lastingHarms{losing, min(len(r.Outcome.OperatorSteps), 1), len(r.Outcome.Stalls)}
+	return lastingHarms{losing, min(int(r.Figures[repairs]), 1), len(r.Outcome.Stalls)}
 }
 
 // harmsBeside omits the stops by which r keeps acknowledged records, if the baseline has lost more records instead.

@@ -10,6 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/cli/internal/knownissue"
 	"github.com/pawlbroker/pawl/sim/cli/internal/tally"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
 )
 
@@ -108,6 +109,21 @@ func TestRunsAreCountedByWhatWasChecked(t *testing.T) {
 	}
 	if reportOf(25, results...).Failed() || !reportOf(26, results...).Failed() {
 		t.Error("the limit is not the share of the fully checked runs")
+	}
+}
+
+func TestOnlyARequiredStopNeedsNoExcuse(t *testing.T) {
+	required, allowed := measure.Stall{Reason: "too few replicas", Required: true}, excused.Stalls[0]
+	got := reportOf(0, withStalls(Sequence(1), required), withStalls(Sequence(1), required, allowed)).Runs
+	if want := (tally.Counts{Checked: 1, Excused: 1}); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestElectionAfterALostLastCopyIsNoFurtherHarm(t *testing.T) {
+	elected := &measure.Outcome{OperatorSteps: []cluster.OperatorStep{{Justification: string(exempt.LastCopyLost)}}}
+	if r := Pair(0, build(elected), build(unharmed)); r.Failed() {
+		t.Errorf("the election is a regression: %s", r.Regression)
 	}
 }
 
