@@ -169,10 +169,12 @@ func (r *run) facts(h *commitHistory) facts {
 	for _, node := range replicas {
 		isUsableEnd := slices.Contains(usableEnds, node)
 		disturbs := func(e scenariofile.Event) bool { return isRecent(e) && !(isUsableEnd && isLasting(e)) }
+		isEmptied := r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk)
 		switch {
 		case !r.isHealthy(node) && !isUsableEnd:
 			f.absent++
-		case r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk):
+			f.returnsEmptied = f.returnsEmptied || isEmptied
+		case isEmptied:
 			f.emptied++
 		case r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.UnmountJournal && isRecent(e) }):
 			f.remounted++

@@ -132,6 +132,7 @@ func TestPartitionThatLostItsLastCopyMustRecoverByOneElection(t *testing.T) {
 	}
 	for name, event := range map[string]string{ //pawl:unordered the cases are independent
 		"no leader":          "{at: 5s, action: empty-disk, nodes: [4], for: 1s}",
+		"an absent node":     "{at: 4s, action: kill, nodes: [4]}, {at: 5s, action: empty-disk, nodes: [4], for: 1s}",
 		"a diverged replica": "{at: 5s, action: restore-disk, nodes: [4], from: 1s, for: 1s}",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -146,6 +147,9 @@ events: [{at: 3s, action: stop, nodes: [5]}, ` + event + "]"
 			}
 			if steps := m.Scenario.OperatorSteps; len(steps) != 1 || steps[0].Partition != "t-0" {
 				t.Errorf("got the steps %+v, want one election", steps)
+			}
+			if j := m.Scenario.Judgements[0]; j.Violation() != "" {
+				t.Errorf("the situation forbids the election: %+v", j)
 			}
 			if m.Offered != 24 {
 				t.Errorf("%d records are measured, want only the 24 of the load", m.Offered)

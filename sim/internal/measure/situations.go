@@ -61,6 +61,8 @@ type facts struct {
 	// absent counts the replicas whose node has a fault without an end, and emptied the others whose disk was replaced after
 	// the partition's last commit.
 	absent, emptied int
+	// returnsEmptied says that the disk of an absent replica was replaced since then, which shows only after the repair.
+	returnsEmptied bool
 	// remounted counts the others that have run without their journal volume since then, which can cost their eligibility.
 	remounted int
 	// hasCurrent says that a replica took part in the last commit, and has had no fault since.
@@ -103,7 +105,8 @@ func (f facts) situations() (all []Situation) {
 	case lacksNewest && f.absent > 0:
 		all = append(all, NewestAbsent)
 	}
-	if f.emptied > 0 && (lacksNewest && f.MinISR == 1 || f.lostWrites) {
+	trustsEmptied := (f.emptied > 0 || f.returnsEmptied) && lacksNewest && f.MinISR == 1
+	if trustsEmptied || f.emptied > 0 && f.lostWrites {
 		all = append(all, NewestEmptied)
 	}
 	switch {
