@@ -93,7 +93,7 @@ func (r *run) askHealth() {
 }
 
 // awaitReports gives health the time to report the absent nodes' logs, before the operator acts on them.
-// An unsynced partition that may need an unclean election because of an emptied disk gets none, and so need not recover.
+// An unsynced partition that has no leader because of an emptied disk has lost its last copy.
 func (r *run) awaitReports() {
 	const reportTime = 10 * time.Second
 	if !r.losesDisk() || r.Ended() {
@@ -169,10 +169,12 @@ func (r *run) facts(h *commitHistory) facts {
 	for _, node := range replicas {
 		isUsableEnd := slices.Contains(usableEnds, node)
 		disturbs := func(e scenariofile.Event) bool { return isRecent(e) && !(isUsableEnd && isLasting(e)) }
+		isEmptied := r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk)
 		switch {
 		case !r.isHealthy(node) && !isUsableEnd:
 			f.absent++
-		case r.isDamagedSince(node, last) && r.Scenario.Has(scenariofile.EmptyDisk):
+			f.returnsEmptied = f.returnsEmptied || isEmptied
+		case isEmptied:
 			f.emptied++
 		case r.hadEvent(node, func(e scenariofile.Event) bool { return e.Action == scenariofile.UnmountJournal && isRecent(e) }):
 			f.remounted++
@@ -218,7 +220,7 @@ func (r *run) judgements() (all []Judgement) {
 	for _, h := range r.histories {
 		j, name := r.judge(h), h.Partition.String()
 		j.Stopped = slices.ContainsFunc(r.stalls, func(s Stall) bool { return s.Subject == name })
-		j.Repaired = slices.ContainsFunc(r.OperatorSteps, func(s cluster.OperatorStep) bool { return s.Partition == name })
+		j.Repaired = r.wasRepaired(h)
 		if j.Stopped || j.Situations[0] != Ordinary || j.Violation() != "" {
 			all = append(all, j)
 		}

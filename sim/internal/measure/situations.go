@@ -61,6 +61,8 @@ type facts struct {
 	// absent counts the replicas whose node has a fault without an end, and emptied the others whose disk was replaced after
 	// the partition's last commit.
 	absent, emptied int
+	// returnsEmptied says that the disk of an absent replica was replaced since then, which shows only after the repair.
+	returnsEmptied bool
 	// remounted counts the others that have run without their journal volume since then, which can cost their eligibility.
 	remounted int
 	// hasCurrent says that a replica took part in the last commit, and has had no fault since.
@@ -78,14 +80,23 @@ type facts struct {
 	hasWitness bool
 }
 
-// situations returns those that apply to a partition.
-func (f facts) situations() (all []Situation) {
-	// The missing replicas suffice for a commit, and no other can show that they have made none.
+// lacksNewest reports whether the missing replicas suffice for a commit, and no other can show that they have made none.
+func (f facts) lacksNewest() bool {
 	missing := f.absent + f.emptied + f.remounted
 	mayTrail := f.QuorumCommit && missing > f.Replication/2
 	// Replicas that lose unsynced writes while the leader seems to run are forgotten as former members.
 	onlyAbsentIsComplete := f.lostWrites && f.outlived && !f.hasCurrent && !f.QuorumCommit
-	lacksNewest := (missing >= f.MinISR && (!f.hasCurrent || mayTrail) || onlyAbsentIsComplete) && !f.Unclean
+	return (missing >= f.MinISR && (!f.hasCurrent || mayTrail) || onlyAbsentIsComplete) && !f.Unclean
+}
+
+// mustHaveLeader reports whether a healthy replica must lead, and so take writes with acks=1, even if too few remain for a commit.
+func (f facts) mustHaveLeader() bool {
+	return f.hasMajority && f.absent < f.Replication && !f.lacksNewest()
+}
+
+// situations returns those that apply to a partition.
+func (f facts) situations() (all []Situation) {
+	lacksNewest := f.lacksNewest()
 	switch {
 	case !f.hasMajority:
 		all = append(all, NoMajority)
@@ -94,7 +105,8 @@ func (f facts) situations() (all []Situation) {
 	case lacksNewest && f.absent > 0:
 		all = append(all, NewestAbsent)
 	}
-	if f.emptied > 0 && (lacksNewest && f.MinISR == 1 || f.lostWrites) {
+	trustsEmptied := (f.emptied > 0 || f.returnsEmptied) && lacksNewest && f.MinISR == 1
+	if trustsEmptied || f.emptied > 0 && f.lostWrites {
 		all = append(all, NewestEmptied)
 	}
 	switch {
