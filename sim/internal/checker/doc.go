@@ -3,6 +3,7 @@
 //
 //	replication   safety after every event: leaders, replicas, storage, the quorum, groups, each broker's decisions
 //	metalog       elections of the metadata quorum, and that all nodes apply the same images
+//	consensus     the votes, commits, leases, recoveries and pledges of the metadata quorum
 //	decision      the quality and the cause of each change of the metadata
 //	delay         bounds for the waits that no fault explains
 //	resumption    that partitions with intact disks resume in time, and without an operator

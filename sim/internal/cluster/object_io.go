@@ -17,13 +17,25 @@ func (c *Cluster) AddObjectStore() *simstore.Store {
 	c.Objects = simstore.New(c.Kernel.Stream("object store"), func() time.Duration { return time.Duration(c.Kernel.Now()) })
 	c.Objects.MaxLatency = 10 * time.Millisecond
 	c.Objects.OnFault = func(name string) { c.Count("object store: " + name) }
-	c.Objects.OnPut, c.Objects.OnDelete = c.Check.ObjectWritten, c.Check.ObjectDeleted
+	const isDeletion = true
+	c.Objects.OnPut = c.objectHook(c.Check.ObjectWritten, !isDeletion)
+	c.Objects.OnDelete = c.objectHook(c.Check.ObjectDeleted, isDeletion)
 	c.Check.Host.ReadObject = c.Objects.Peek
 	c.Settings = append(c.Settings,
 		metadata.Config{Name: "remote.log.storage.system.enable", Value: "true"},
 		metadata.Config{Name: "follower.fetch.last.tiered.offset.enable", Value: strconv.FormatBool(c.Config.Tiering.FullCopies == 0)},
 		metadata.Config{Name: "pawl.remote.url", Value: "s3://simulated"})
 	return c.Objects
+}
+
+// objectHook returns a hook of the object store that calls check and OnObjectChange.
+func (c *Cluster) objectHook(check func(key string, data []byte), isDeletion bool) func(string, []byte) {
+	return func(key string, data []byte) {
+		check(key, data)
+		for _, f := range c.OnObjectChange {
+			f(key, isDeletion)
+		}
+	}
 }
 
 // objectIO runs the object store tasks of one process. A task is work, such as an upload, that the node hands to its host.

@@ -102,6 +102,9 @@ func (p *peerLinks) Call(to metadata.NodeID, id broker.CallID, req kmsg.Request)
 	if !p.machine.cluster.Unmodelled {
 		p.machine.cluster.decisions.Called(p.machine.Index, id, req)
 	}
+	for _, f := range p.machine.cluster.OnCalled {
+		f(p.machine, to, id, req)
+	}
 	if l := p.find(to, wire.LinkOf(req)); l != nil {
 		if l.intercepted(id, req) {
 			return

@@ -23,11 +23,14 @@ type entry struct {
 	requests      *requests // the assignments and elections that clients have asked for so far
 	// defaults is the controller's configuration, with the dynamic settings of before.
 	defaults metadata.BrokerConfig
+	static   metadata.BrokerConfig // without them
 	// quorumCommit says that the run may have topics with pawl.commit=quorum.
 	quorumCommit bool
 	// mayBeCorrupt reports whether a fault may have made a node report one of its logs as lost.
 	mayBeCorrupt func(metadata.NodeID) bool
-	violate      func(check, format string, args ...any)
+	// hasLostDisk reports whether a fault may have made a node report one of its directories as offline.
+	hasLostDisk func(metadata.NodeID) bool
+	violate     func(check, format string, args ...any)
 }
 
 // change is what an entry does to one partition. old and next are equal if it does nothing.
@@ -41,6 +44,7 @@ type change struct {
 func (e *entry) check() {
 	e.checkPlannedMoves()
 	for topic := range e.after.Topics() {
+		e.checkHold(topic)
 		for next := range e.after.Partitions(topic.ID) {
 			old, existed := e.before.Partition(next.Topic, next.Index)
 			if !existed {
@@ -49,6 +53,7 @@ func (e *entry) check() {
 			c := change{entry: e, topic: topic, old: old, next: next}
 			c.checkMissedElection()
 			c.checkRestarts()
+			c.checkOffline()
 			c.checkRaisedMinISR()
 			if !reflect.DeepEqual(old, next) { // a snapshot replaces unchanged partitions too
 				c.checkEpochs()

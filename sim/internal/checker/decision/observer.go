@@ -23,11 +23,12 @@ import (
 type observer struct {
 	cluster.NopObserver
 	*cluster.Cluster
-	requests  *requests
-	static    metadata.BrokerConfig // the same on every node
-	newest    metadata.Offset       // of the newest entry that any node has applied
-	processes []process             // by machine
-	corrupted []bool                // by machine: a fault may have made one of its logs unusable at some time
+	requests   *requests
+	static     metadata.BrokerConfig // the same on every node
+	newest     metadata.Offset       // of the newest entry that any node has applied
+	processes  []process             // by machine
+	corrupted  []bool                // by machine: a fault may have made one of its logs unusable at some time
+	lackedDisk []bool                // by machine: an earlier process has lacked a disk
 }
 
 // process is the state of a node's running process.
@@ -42,6 +43,8 @@ type process struct {
 	// leaving has the brokers that have asked to be fenced, also before their first lease.
 	leaving    map[brokerProcess]bool
 	voterState voterState
+	sessions   map[brokerProcess]session
+	quietAt    clock.Instant // when it last had no entry to save or to commit
 }
 
 type brokerProcess struct {
@@ -55,6 +58,7 @@ const leaseGrace = 550 * time.Millisecond
 // Attach adds the checker to a cluster that has not booted.
 func Attach(c *cluster.Cluster) {
 	o := &observer{Cluster: c, requests: newRequests(), processes: make([]process, len(c.Machines)), corrupted: make([]bool, len(c.Machines))}
+	o.lackedDisk = make([]bool, len(c.Machines))
 	c.Observers = append(c.Observers, o)
 	c.Taps = append(c.Taps, o)
 	c.OnApplied = append(c.OnApplied, o.applied)
@@ -79,29 +83,42 @@ func (o *observer) Stepped(m *cluster.Machine, _ broker.Event) {
 		p.leasedAt = map[brokerProcess]clock.Instant{}
 		p.heartbeats = map[broker.Caller]brokerProcess{}
 		p.leaving = map[brokerProcess]bool{}
+		p.sessions = map[brokerProcess]session{}
+	}
+	if q.Applied() == q.LastIndex() && !q.Saving() {
+		p.quietAt = m.Now()
 	}
 	o.checkVoters(m, q)
 }
 
-// Exiting implements cluster.Observer. It makes mayBeCorrupt remember the faults of the node's disks, which may be
-// replaced before the next process reports a lost log.
-func (o *observer) Exiting(m *cluster.Machine) { o.mayBeCorrupt(m.NodeID()) }
+// Exiting implements cluster.Observer. It remembers the faults of the node's disks, which may be replaced or repaired before
+// the controller learns of them.
+func (o *observer) Exiting(m *cluster.Machine) {
+	o.mayBeCorrupt(m.NodeID())
+	o.lackedDisk[m.Index] = o.hasLostDisk(m.NodeID())
+}
 
 // Stepping implements cluster.Tap.
 func (o *observer) Stepping(m *cluster.Machine, ev broker.Event) {
 	p := &o.processes[m.Index]
-	if ev, ok := ev.(broker.Request); ok {
+	switch ev := ev.(type) {
+	case broker.PeerDown:
+		p.suspect(ev.Peer)
+	case broker.Request:
 		o.requests.record(ev.Body)
 		switch req := ev.Body.(type) {
 		case *wire.QuorumMessages:
 			p.heardAt[req.From] = m.Now()
+		case *kmsg.BrokerRegistrationRequest:
+			p.suspect(metadata.NodeID(req.BrokerID))
 		case *kmsg.BrokerHeartbeatRequest:
-			p.heartbeat(ev.Caller, req)
+			o.heartbeat(m, ev.Caller, req)
 		}
 	}
 }
 
-func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatRequest) {
+func (o *observer) heartbeat(m *cluster.Machine, caller broker.Caller, req *kmsg.BrokerHeartbeatRequest) {
+	p := &o.processes[m.Index]
 	if p.heartbeats == nil { // this process has never been the controller
 		return
 	}
@@ -110,6 +127,7 @@ func (p *process) heartbeat(caller broker.Caller, req *kmsg.BrokerHeartbeatReque
 		p.leaving[from] = true
 	} else {
 		p.heartbeats[caller] = from
+		o.noteHeartbeat(m, from, req.CurrentMetadataOffset)
 	}
 }
 
@@ -140,7 +158,7 @@ func (o *observer) applied(m *cluster.Machine, delta metadata.Delta) {
 	o.Count("metadata entries checked")
 	e := entry{
 		before: before, after: after, delta: delta, requests: o.requests, defaults: o.static.WithDynamic(before, metadata.EveryBroker),
-		mayBeCorrupt: o.mayBeCorrupt, violate: o.Check.Violate,
+		static: o.static, mayBeCorrupt: o.mayBeCorrupt, hasLostDisk: o.hasLostDisk, violate: o.Check.Violate,
 		quorumCommit: o.Config.Commit != swarm.ISRCommit || o.Scenario != nil,
 	}
 	e.check()
@@ -160,7 +178,7 @@ func (o *observer) isController(m *cluster.Machine) bool {
 	return q != nil && q.Leading() && q.Leader().Term == o.processes[m.Index].term
 }
 
-// checkFencing checks that a broker that has just been fenced has no lease.
+// checkFencing checks that a broker that has just been fenced has no lease, and has failed.
 func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 	p := &o.processes[controller.Index]
 	leasedAt, leased := p.leasedAt[b]
@@ -169,6 +187,9 @@ func (o *observer) checkFencing(controller *cluster.Machine, b brokerProcess) {
 	}
 	if age := controller.Now().Sub(leasedAt); age < leaseGrace {
 		o.Check.Violate("no broker is fenced early", "its lease has not expired; node %d, after %v", b.node, age)
+	}
+	if next, ok := p.image.Broker(b.node); ok && next.Epoch == b.epoch { // otherwise it has restarted or was unregistered
+		o.checkFencingCause(controller, b)
 	}
 }
 

@@ -4,6 +4,7 @@ package observer
 
 import (
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/internal/checker/consensus"
 	"github.com/pawlbroker/pawl/sim/internal/checker/decision"
 	"github.com/pawlbroker/pawl/sim/internal/checker/delay"
 	"github.com/pawlbroker/pawl/sim/internal/checker/resumption"
@@ -49,10 +50,13 @@ func Attach(c *cluster.Cluster) []Checker {
 		newSalvageChecker(b),
 		newQuorumChecker(b),
 		newStaleNodeChecker(b),
+		newRemedyChecker(b),
+		newClaimChecker(b),
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)
 	}
+	consensus.Attach(c)
 	if c.Scenario != nil || !isLarge(c) {
 		resumption.Attach(c)
 	}

@@ -25,16 +25,39 @@ type DecisionChecker struct {
 	transactions map[record.ProducerID][]transactionRecord
 }
 
-// DecisionChecks returns the names of the checks of a DecisionChecker.
+// These rules for decisions are in packages that import this one: consensus, decision and observer.
+const (
+	CheckVoteSaved      = "a vote is saved before it is sent"
+	CheckVoteLog        = "a vote goes to a complete log"
+	CheckEntrySaved     = "a metadata entry is saved before it is acknowledged"
+	CheckLeaseConfirmed = "a majority confirms each lease"
+	CheckRecovery       = "a restarted member recovers before it takes part"
+	CheckWitness        = "a witness vouches only under a pledge"
+	CheckPledge         = "a pledge is kept"
+	CheckSnapshot       = "a snapshot replaces only committed entries"
+
+	CheckClaim = "the store always has a committed claim"
+
+	CheckNeedlessSelfFencing = "only a leader that is cut off fences itself"
+	CheckNeedlessClose       = "only a stale broker closes a connection after a lookup"
+	CheckNeedlessFencing     = "only a silent or stuck broker is fenced"
+	CheckNeedlessOffline     = "only a lost disk takes a replica offline"
+	CheckNeedlessHold        = "only a lowered retention is held"
+)
+
+// DecisionChecks returns the names of the rules that compare a decision with its evidence, and so fail before any harm is done.
 func DecisionChecks() []string {
 	return []string{
 		checkNameReport, checkNameCommit, checkNameLearn, checkNameAddition, checkNameGrace, checkNameSupersede, checkNameCandidacy,
 		checkNameAcknowledge, checkNameProof, checkNameReadEnd, checkNameCoordinator, checkNameSequence, checkNameTransaction,
-		checkNameDivergence, checkNameDeletion, checkNameSelfFencing,
+		checkNameDivergence, checkNameDeletion, checkNameSelfFencing, checkNameAppendSync, checkNameWatermarkSync,
+		CheckVoteSaved, CheckVoteLog, CheckEntrySaved, CheckLeaseConfirmed, CheckRecovery, CheckWitness, CheckPledge, CheckSnapshot,
+		checkNameUpload, checkNameObjectDeletion, CheckClaim,
+		CheckNeedlessSelfFencing, CheckNeedlessClose, CheckNeedlessFencing, CheckNeedlessOffline, CheckNeedlessHold,
 	}
 }
 
-// DecisionHost is what a DecisionChecker needs beyond Host, whose Image, Status and AssignedDir it also uses.
+// DecisionHost is what a DecisionChecker needs beyond Host, whose Image, Status, TopicConfig and AssignedDir it also uses.
 type DecisionHost struct {
 	// Now reads the monotonic clock of a running node.
 	Now func(node int) clock.Instant
@@ -162,10 +185,15 @@ func (c *DecisionChecker) Replied(nodeIndex int, caller broker.Caller, resp wire
 // JobSubmitted must be called for each disk job that a node submits, before Checker.JobSubmitted.
 func (c *DecisionChecker) JobSubmitted(nodeIndex int, addressed job.Job) {
 	node := c.nodes[nodeIndex]
-	switch dir, j := job.Unwrap(addressed); j := j.(type) {
+	dir, j := job.Unwrap(addressed)
+	c.checkWatermarkSync(node, j)
+	switch j := j.(type) {
 	case job.Append:
-		if replica := node.replicas[j.Log]; replica != nil && !j.Fetched {
-			c.checkLeaderAppend(replica, j.Batches)
+		if replica := node.replicas[j.Log]; replica != nil {
+			c.checkAppendSync(replica, dir, j)
+			if !j.Fetched {
+				c.checkLeaderAppend(replica, j.Batches)
+			}
 		}
 	case job.Truncate:
 		if replica := node.replicas[j.Log]; replica != nil && replica.dir == dir {

@@ -105,6 +105,7 @@ func (c *DecisionChecker) observeStatus(replica *replicaState, status *partition
 	if !e.isSet || e.epoch != status.LeaderEpoch {
 		*e = epochEvidence{isSet: true, epoch: status.LeaderEpoch, beganAt: c.host.Now(node.index()), epochStart: end, highWatermark: -1}
 	}
+	c.noteFlushSetting(replica)
 	e.epochStart, e.reportableEnd = min(e.epochStart, end), max(e.reportableEnd, end)
 	before := e.highWatermark
 	e.highWatermark = status.HighWatermark

@@ -40,6 +40,7 @@ func newDecisionFixture(t *testing.T) *decisionFixture {
 		t.Fatal(err)
 	}
 	f.Host.Image = func(int) metadata.Image { return f.image }
+	f.Host.TopicConfig = func(int, metadata.TopicID) metadata.TopicConfig { return metadata.TopicConfig{} }
 	f.Host.AssignedDir = func(int, metadata.Image, storage.LogID) (job.Dir, bool) { return 0, true }
 	f.decisions = NewDecisionChecker(f.Checker, DecisionHost{
 		Now: func(int) clock.Instant { return f.now }, IsController: func(int) bool { return false },

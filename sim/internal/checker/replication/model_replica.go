@@ -60,6 +60,7 @@ type processState struct {
 	groupsCheckedAt record.Offset  // for __consumer_offsets, the log end when CheckGroups last checked it
 	lastWatermark   *record.Offset // the last one that it has submitted for saving, or nil
 	evidence        epochEvidence  // kept only with a DecisionChecker
+	sync            syncEvidence   // likewise
 }
 
 // pendingJobs are the submitted jobs that may already have removed bytes of a log. Their results resolve them, or else

@@ -17,6 +17,9 @@ const (
 	checkNameObjectsExist  = "committed objects exist"
 	checkNameObjectRecords = "committed objects hold the committed records"
 	checkNameObjectIndex   = "an object's index describes its records"
+
+	checkNameUpload         = "only committed records are uploaded"
+	checkNameObjectDeletion = "an object is deleted only with evidence"
 )
 
 // liveObject is an object that has been checked, and that the metadata refers to.
@@ -27,17 +30,37 @@ type liveObject struct {
 
 // ObjectWritten must be called before the object store creates or replaces an object.
 func (c *remoteChecker) ObjectWritten(key string, _ []byte) {
-	if _, _, ok := remotelog.ParseKey(key); ok && c.writtenKeys[key] {
+	p, id, ok := remotelog.ParseKey(key)
+	if ok && c.writtenKeys[key] {
 		c.Violate(checkNameObjectNames, "a second put: %s", key)
+	}
+	if r := c.remotes[storage.LogID(p)]; r != nil && id.Next > c.committedEnd(storage.LogID(p)) {
+		c.Violate(checkNameUpload, "an object passes the high watermark: %s, of %s with %d committed", key, r.name, c.committedEnd(storage.LogID(p)))
 	}
 	c.writtenKeys[key] = true
 }
 
 // ObjectDeleted must be called before the object store removes an object.
-func (c *remoteChecker) ObjectDeleted(key string, _ []byte) {
+func (c *remoteChecker) ObjectDeleted(key string, data []byte) {
 	if r := c.ownerOf(key); r != nil {
 		c.Violate(checkNameObjectsExist, "an object is deleted above the log start offset: %s, of %s with %v", key, r.name, r.log)
 	}
+	// An object that reaches beyond the remote log may yet be committed or adopted. A gap has no records to lose.
+	p, id, _ := remotelog.ParseKey(key)
+	if r := c.retainerOf(p, id); r != nil && id.Level == 0 && id.Next > r.log.End() && !c.meta.HasLostQuorum() {
+		if object, err := remotelog.Parse(data); err == nil && !object.Batches[0].IsGap() {
+			c.Violate(checkNameObjectDeletion, "its records have neither expired nor another object: %s, of %s with %v", key, r.name, r.log)
+		}
+	}
+}
+
+// retainerOf returns the model of an object's partition, unless a user or a policy has deleted the object's records.
+func (c *remoteChecker) retainerOf(p remotelog.Partition, id remotelog.ID) *remoteModel {
+	r := c.remotes[storage.LogID(p)]
+	if r == nil || c.meta.Newest().Deleted(p.Topic) || id.Generation < r.log.Generation || id.Next <= r.log.Start {
+		return nil
+	}
+	return r
 }
 
 // ownerOf returns the model of the partition whose metadata needs an object, or nil.
@@ -180,8 +203,8 @@ func (c *remoteChecker) Garbage(keys []string) []string {
 		if !ok {
 			return !strings.HasPrefix(key, remotelog.Prefix)
 		}
-		r := c.remotes[storage.LogID(p)]
-		if r == nil || c.meta.Newest().Deleted(p.Topic) || id.Generation < r.log.Generation || id.Next <= r.log.Start {
+		r := c.retainerOf(p, id)
+		if r == nil {
 			return false
 		}
 		return c.ownerOf(key) != nil || id.Next > r.log.End() || id.Level == 0 && c.hasDroppedRecords(key)
