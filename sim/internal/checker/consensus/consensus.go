@@ -250,6 +250,7 @@ func (c *checker) Stepped(m *cluster.Machine, _ broker.Event) {
 	if q == nil || uint64(q.Applied()) == p.applied {
 		return
 	}
+	earlier := p.voters // a restarted leader may commit under the voters before the last change, whose majorities overlap
 	p.applied, p.voters = uint64(q.Applied()), votersOf(m)
 	p.recovery.addVoters(p.voters, p.journal.id, m.Now())
 	if p.applied <= c.committed || c.Check.HasLostQuorum() {
@@ -257,7 +258,7 @@ func (c *checker) Stepped(m *cluster.Machine, _ broker.Event) {
 	}
 	isDurable := p.applied <= bootstrapIndex
 	for term := p.journal.termAt(p.applied); term <= p.journal.term && !isDurable; term++ {
-		isDurable = isMajority(func(node metadata.NodeID) bool { return c.saved[term][node] >= p.applied }, c.voters, p.voters)
+		isDurable = isMajority(func(node metadata.NodeID) bool { return c.saved[term][node] >= p.applied }, earlier, c.voters, p.voters)
 	}
 	if !isDurable {
 		c.violate("committed metadata is durable", "%s applies entry %d: no majority of %x has saved it", m.Name, p.applied, p.voters)
