@@ -162,7 +162,6 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 	}
 	if meta.exact { // a missing group may have raised or lowered it
 		log.watermark = meta.watermark
-		log.watermark.limit(state.end)
 	}
 	if mark := w.markFor(l, accepted); mark != nil {
 		log.setSalvageMark(mark)

@@ -119,10 +119,7 @@ func (j RaiseStart) String() string { return fmt.Sprintf("raise log=%s start=%d"
 func (j RaiseStart) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: logErrors, dropsSegments: true}
 }
-func (j RaiseStart) addTo(e *storage.Edits) { j.raise(e) }
-
-// raise is addTo that returns the bytes of the snapshot that are journaled.
-func (j RaiseStart) raise(e *storage.Edits) int {
+func (j RaiseStart) addTo(e *storage.Edits) int {
 	if j.EncodeDeletedParts != nil {
 		return e.RaiseStartInParts(j.Log, j.Start, j.EncodeDeletedParts())
 	}
@@ -138,24 +135,33 @@ func (j Delete) String() string { return fmt.Sprintf("delete log=%s", j.Log) }
 func (j Delete) spec() spec {
 	return spec{log: j.Log, sets: jobfield.Deleted, survives: noSpace | unknownLog, dropsSegments: true}
 }
-func (j Delete) addTo(e *storage.Edits) { e.Delete(j.Log) }
+func (j Delete) addTo(e *storage.Edits) int {
+	e.Delete(j.Log)
+	return 0
+}
 
 // Roll seals the active segment of a log.
 type Roll struct{ Log storage.LogID }
 
-func (Roll) Lane() Lane               { return Logs }
-func (j Roll) String() string         { return fmt.Sprintf("roll log=%s", j.Log) }
-func (j Roll) spec() spec             { return spec{log: j.Log, sets: jobfield.View, survives: logErrors} }
-func (j Roll) addTo(e *storage.Edits) { e.Roll(j.Log) }
+func (Roll) Lane() Lane       { return Logs }
+func (j Roll) String() string { return fmt.Sprintf("roll log=%s", j.Log) }
+func (j Roll) spec() spec     { return spec{log: j.Log, sets: jobfield.View, survives: logErrors} }
+func (j Roll) addTo(e *storage.Edits) int {
+	e.Roll(j.Log)
+	return 0
+}
 
 // Resume removes the mark that flags a log as salvaged, that is, recovered from a corrupt store
 // with possible loss.
 type Resume struct{ Log storage.LogID }
 
-func (Resume) Lane() Lane               { return Logs }
-func (j Resume) String() string         { return fmt.Sprintf("resume log=%s", j.Log) }
-func (j Resume) spec() spec             { return spec{log: j.Log, survives: logErrors} }
-func (j Resume) addTo(e *storage.Edits) { e.Resume(j.Log) }
+func (Resume) Lane() Lane       { return Logs }
+func (j Resume) String() string { return fmt.Sprintf("resume log=%s", j.Log) }
+func (j Resume) spec() spec     { return spec{log: j.Log, survives: logErrors} }
+func (j Resume) addTo(e *storage.Edits) int {
+	e.Resume(j.Log)
+	return 0
+}
 
 // Flush makes all earlier appends durable.
 type Flush struct{}

@@ -170,11 +170,7 @@ func commitEdits(store *storage.Store, jobs []Job) []Result {
 			break
 		}
 		seen[e.spec().log] = true
-		if raise, ok := j.(RaiseStart); ok { // no other edit has a journal record of significant size
-			bytes += raise.raise(edits)
-		} else {
-			e.addTo(edits)
-		}
+		bytes += e.addTo(edits)
 	}
 	committed := edits.Commit()
 	results := make([]Result, len(committed))

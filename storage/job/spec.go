@@ -17,7 +17,8 @@ type singleJob interface {
 // An editJob is a small change to one log that shares a sync with edits of other logs.
 type editJob interface {
 	spec() spec
-	addTo(*storage.Edits)
+	// addTo returns the size of the snapshot that the edit journals. The rest of its record is small.
+	addTo(*storage.Edits) (snapshotBytes int)
 }
 
 // A spec is what the node and the flight recorder need to know about any job.
