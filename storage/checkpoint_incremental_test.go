@@ -1,11 +1,15 @@
 package storage_test
 
 import (
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/checkpoint"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -99,5 +103,35 @@ func TestDamagedBaseIsSalvaged(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+// A later release may write a layout that this one could misread, or take for a store without logs.
+func TestCheckpointOfAnUnknownVersionIsRejected(t *testing.T) {
+	const baseCRCAt, nestedVersionAt = 4, 12 // in an incremental checkpoint that lists no log
+	for _, version := range []uint32{0, 5, 7, 8} {
+		for _, name := range []string{"checkpoint", "checkpoint.base"} {
+			disk := simdisk.New()
+			store, _, err := storage.Open(disk, storage.DefaultConfig())
+			must(t, err)
+			store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
+			for range 2 {
+				must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
+			}
+			incremental, err := checkpoint.Read(disk, "checkpoint")
+			must(t, err)
+			base, err := checkpoint.Read(disk, "checkpoint.base")
+			must(t, err)
+			if name == "checkpoint" {
+				binary.BigEndian.PutUint32(incremental[nestedVersionAt:], version)
+			} else {
+				binary.BigEndian.PutUint32(base, version)
+				binary.BigEndian.PutUint32(incremental[baseCRCAt:], crc32.Checksum(base, crc32.MakeTable(crc32.Castagnoli)))
+			}
+			must(t, errors.Join(checkpoint.Write(disk, "checkpoint", incremental), checkpoint.Write(disk, "checkpoint.base", base)))
+			if _, _, err := storage.Open(disk.Kill(), storage.DefaultConfig()); err == nil || !strings.Contains(err.Error(), "malformed checkpoint") {
+				t.Errorf("version %d in %s: %v", version, name, err)
+			}
+		}
 	}
 }

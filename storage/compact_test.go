@@ -3,6 +3,7 @@ package storage_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -139,12 +140,48 @@ func TestLastTombstoneOfAPartialCopyGetsItsHorizon(t *testing.T) {
 	tombstone := record.NewBuilder().Append(l.now, []byte("deleted"), nil).Build(record.Options{})
 	tombstone.Assign(0, l.epoch)
 	l.must(l.store.Commit([]storage.Write{{
-		Log: l.id, Batches: []record.Batch{tombstone}, AppendTime: record.NoTimestamp, Now: l.now, Source: storage.Compaction{Clean: 10},
+		Log: l.id, Batches: []record.Batch{tombstone}, AppendTime: record.NoTimestamp, Now: l.now, Source: storage.Compaction{Clean: 2},
 	}})[0].Err)
 	l.history = []keyedRecord{{}}
 	l.must(l.roll())
 	l.must(l.pass())
 	if !readBatches(t, l.view())[0].DeleteHorizon() {
 		t.Error("the tombstone got no horizon")
+	}
+}
+
+// Each letter of a layout is a batch: a tombstone, a value, a transaction marker or a gap. Those in upper case must expire.
+func TestOnlyBatchesBeforeTheLastDataExpire(t *testing.T) {
+	for _, layout := range []string{"t", "m", "mm", "Tt", "TMv", "Ttm", "MTtmm", "Ttg", "Ttgmgm", "TMvmg", "Tt" + strings.Repeat("m", 16)} {
+		l := newKeyedLog(t, 1)
+		l.id.Partition++
+		for i, kind := range strings.ToLower(layout) {
+			offset := record.Offset(i)
+			b := map[rune]record.Batch{
+				't': batchAt(offset, nil, record.Options{}),
+				'v': batchAt(offset, []byte("v"), record.Options{}),
+				'm': record.NewMarker(1, 0, record.Marker{Commit: true}, l.now),
+				'g': record.Gap(offset, offset+1, 0),
+			}[kind]
+			b.Assign(offset, 0)
+			l.appendBatches(b)
+		}
+		l.must(l.roll())
+		for range 2 {
+			l.must(l.pass())
+			l.now += deleteRetentionMillis
+		}
+		got := []byte(strings.ToUpper(layout))
+		for _, b := range readBatches(t, l.view()) {
+			if b.Count() > 0 {
+				got[b.BaseOffset()] += 'a' - 'A'
+			}
+			if b.DeleteHorizon() {
+				t.Errorf("%s: offset %d still has a delete horizon", layout, b.BaseOffset())
+			}
+		}
+		if want := strings.ReplaceAll(layout, "g", "G"); string(got) != want {
+			t.Errorf("%s became %s", want, got)
+		}
 	}
 }

@@ -248,6 +248,30 @@ func TestMalformedCheckpointPartsAreRejected(t *testing.T) {
 	}
 }
 
+// Adjacent plain parts are merged only up to a limit, so any field that begins a part may begin an encoded one.
+func TestCheckpointDecodesFromUnmergedParts(t *testing.T) {
+	c, err := newLogSet(nil).decodeParts(someCheckpointParts(), partSet{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := string(c.logs[0].snapshot.bytes()), "headeridleliveidle"; got != want {
+		t.Errorf("the snapshot is %q, want %q", got, want)
+	}
+}
+
+func TestMalformedJournalRecordsAreRejected(t *testing.T) {
+	for name, b := range map[string][]byte{
+		"an unknown kind":     LogID{}.appendTo([]byte{0xff}),
+		"an empty append":     (&journalRecord{kind: kindBatches}).encode(),
+		"a surplus byte":      append((&journalRecord{kind: kindDelete}).encode(), 0),
+		"a negative position": (&journalRecord{kind: kindRoll, segmentPos: segmentPos{pos: -1}}).encode(),
+	} {
+		if _, err := decodeJournalRecord(b); !errors.Is(err, errMalformedRecord) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestOnlyAMalformedWatermarkRecordIsIgnored(t *testing.T) {
 	for _, kind := range []byte{kindWatermark, kindStart} {
 		valid := (&journalRecord{kind: kind, offset: 2}).encode()

@@ -166,7 +166,10 @@ func TestRepairCopiesOnlyTheDamagedRange(t *testing.T) {
 	source := newRepairReplica(t, 280, 37_000, 'v') // rolled at other offsets
 	for name, c := range repairCases {
 		t.Run(name, func(t *testing.T) {
-			r := newRepairReplica(t, 280, 100_000, 'v')
+			r := newRepairReplica(t, 280, 104_000, 'v')
+			if n := len(r.view().Files()); n != 3 {
+				t.Fatalf("the log has %d segments, so the third is not the active one", n)
+			}
 			r.changeFiles(c.damage)
 			r.must(r.repairFrom(source))
 			if r.copied > c.maxCopiedBytes || r.copied == 0 && c.maxCopiedBytes > 0 {
@@ -184,7 +187,7 @@ func TestRepairSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	source := newRepairReplica(t, 280, 37_000, 'v')
 	for _, name := range []string{"record", "cut active", "missing with its index"} {
 		for calls, interrupted := int64(0), true; interrupted; calls += stride() {
-			r := newRepairReplica(t, 280, 100_000, 'v')
+			r := newRepairReplica(t, 280, 104_000, 'v')
 			r.changeFiles(repairCases[name].damage)
 			r.must(r.disk.SyncDir("logs"))
 			r.disk.CutPowerAt(calls, uint64(calls)*7919)
@@ -199,9 +202,9 @@ func TestRepairSurvivesAPowerCutAtEveryStep(t *testing.T) {
 }
 
 func TestRepairRejectsOtherRecords(t *testing.T) {
-	otherValues, otherEpochs := newRepairReplica(t, 280, 100_000, 'x'), newRepairReplica(t, 600, 100_000, 'v')
+	otherValues, otherEpochs := newRepairReplica(t, 280, 104_000, 'x'), newRepairReplica(t, 600, 104_000, 'v')
 	for name, source := range map[string]*repairReplica{"record": otherValues, "cut segment": otherValues, "missing with its index": otherEpochs} {
-		r := newRepairReplica(t, 280, 100_000, 'v')
+		r := newRepairReplica(t, 280, 104_000, 'v')
 		r.changeFiles(repairCases[name].damage)
 		if err := r.repairFrom(source); !errors.Is(err, errRejected) {
 			t.Errorf("%s: got %v, want a rejection", name, err)
@@ -214,7 +217,7 @@ func TestRepairAcrossCompaction(t *testing.T) {
 	compacted := newRepairReplica(t, 280, 37_000, 'v')
 	compacted.compact()
 
-	r := newRepairReplica(t, 280, 100_000, 'v')
+	r := newRepairReplica(t, 280, 104_000, 'v')
 	size := r.view().Size()
 	r.changeFiles(damage)
 	r.must(r.repairFrom(compacted))

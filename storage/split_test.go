@@ -150,3 +150,12 @@ func TestExpiredBelow(t *testing.T) {
 		}
 	}
 }
+
+func TestIncrementalCheckpointIncludesASplit(t *testing.T) {
+	l := trimmedLog(t, 90)
+	l.store.SetCheckpointOptions(storage.CheckpointOptions{MinBaseBytes: 1})
+	l.must(errors.Join(l.checkpoint(), l.split()))
+	if l.crash(); len(l.check()) != 60 {
+		t.Errorf("%d records remain, want 60", len(l.check()))
+	}
+}

@@ -233,3 +233,20 @@ func TestSalvageWithoutACheckpointIgnoresAWatermark(t *testing.T) {
 		t.Errorf("a log whose history is unknown has the watermark %d", log.Watermark)
 	}
 }
+
+func TestWatermarkThatIsNotSavedIsAnError(t *testing.T) {
+	m := newManyLogs(t, 2)
+	m.disk.SetCapacity(m.disk.Used())
+	moreThanTheJournalHolds := make([]storage.Watermark, storage.DefaultConfig().JournalGrowBytes/10)
+	if err := m.store.SaveWatermarks(moreThanTheJournalHolds, false); !errors.Is(err, storage.ErrNoSpace) {
+		t.Errorf("on a full disk: %v", err)
+	}
+	m.disk.SetCapacity(-1)
+	m.disk.FailWrite(1, 1) // of the segment, so the journal still works
+	if err := m.store.Commit([]storage.Write{unsyncedWrite(0, 600)})[0].Err; !errors.Is(err, simdisk.ErrIO) {
+		t.Fatalf("the append: %v", err)
+	}
+	if err := m.store.SaveWatermarks([]storage.Watermark{{Offset: 1}}, false); err == nil {
+		t.Error("a failed store has saved a watermark")
+	}
+}
