@@ -58,3 +58,17 @@ func TestCopyOfOldBatchesKeepsOnlyWhatTheLeaderNeeds(t *testing.T) {
 		t.Errorf("after a truncation, new batches below %d would count as old", follower.ExpiredBelow())
 	}
 }
+
+func TestRestoredProducerWithoutATimeIsDated(t *testing.T) {
+	var s State
+	s.Add(Batch{ID: 1, Base: 0, Next: 1}, 0)
+	s.StampLastWrites(0, 5000)
+	s.Add(Batch{ID: 0, Base: 1, Next: 2}, second) // before the dated one in the snapshot
+	s, err := RestoreParts(s.Snapshot(), nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !s.StampLastWrites(0, 6000) {
+		t.Error("every restart would postpone the expiry of producer 0")
+	}
+}

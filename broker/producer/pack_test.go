@@ -2,12 +2,14 @@ package producer
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"pgregory.net/rapid"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -62,8 +64,15 @@ func TestPackingChangesNoAnswer(t *testing.T) {
 			},
 			"pack": func(t *rapid.T) {
 				now += clock.Instant(rapid.SampledFrom([]int{1, 100}).Draw(t, "seconds")) * second
-				both(func(s *State) { s.SetHighWatermark(end()); s.Trim(); stamp(s) })
+				// Some producers may be uncommitted or undated, and have more batches than they need.
+				uncommitted := rapid.SampledFrom([]record.Offset{0, 0, 1, 100}).Draw(t, "uncommitted")
+				both(func(s *State) { s.SetHighWatermark(end() - uncommitted) })
+				if rapid.IntRange(0, 3).Draw(t, "stamp") > 0 {
+					both(stamp)
+				}
+				clones[packed.Clone()] = packed.Snapshot()
 				packAll(&packed, now, rapid.SampledFrom([]int{1, 70, 1000}).Draw(t, "slice"))
+				both((*State).Trim)
 			},
 			"truncate": func(t *rapid.T) {
 				to := record.Offset(rapid.IntRange(0, len(log)).Draw(t, "end"))
@@ -196,5 +205,67 @@ func TestOldProducersAreSharedBesideRecentOnes(t *testing.T) {
 	got, err := RestoreParts(join(parts), nil, 0)
 	if err != nil || got.Len() != 1 {
 		t.Errorf("%d producers are not shared, want only the recent one: %v", got.Len(), err)
+	}
+}
+
+func TestRestoreChecksTheOrderOfProducers(t *testing.T) {
+	// entries encodes producers as a part of a snapshot. A negative id stands for a producer without batches.
+	entries := func(ids ...record.ProducerID) (data []byte) {
+		for _, id := range ids {
+			var batches []batchMetadata
+			if id >= 0 {
+				batches = []batchMetadata{{nextOffset: 1}}
+			}
+			data = appendList(kbin.AppendInt64(kbin.AppendInt64(data, 1e6), int64(id)), batches, appendBatch)
+		}
+		return data
+	}
+	plain := func(ids ...record.ProducerID) storage.Part { return storage.Part{Data: entries(ids...)} }
+	shared := func(ids ...record.ProducerID) storage.Part { return storage.SharedPart(entries(ids...)) }
+	const rejected = -1
+	for name, c := range map[string]struct {
+		parts  []storage.Part
+		packed int
+	}{
+		"a run from producer 0":          {[]storage.Part{shared(0, 1), plain(2), shared(3)}, 3},
+		"any order without runs":         {[]storage.Part{plain(2, 0, 1)}, 0},
+		"a repeated producer":            {[]storage.Part{plain(1, 2, 2)}, rejected},
+		"a repeated first producer":      {[]storage.Part{plain(0, 0)}, rejected},
+		"a descending run":               {[]storage.Part{shared(0, 2, 1)}, rejected},
+		"a lower producer after a run":   {[]storage.Part{shared(2), plain(1)}, rejected},
+		"a run around an entry":          {[]storage.Part{plain(2, 0), shared(1, 3)}, rejected},
+		"a producer without batches":     {[]storage.Part{plain(-1)}, rejected},
+		"an entry that is cut off early": {[]storage.Part{{Data: entries(1)[:30]}}, rejected},
+	} {
+		s, err := RestoreParts([]byte{lastWriteVersion}, c.parts, 0)
+		if errors.Is(err, ErrSnapshot) != (c.packed == rejected) {
+			t.Errorf("%s: %v", name, err)
+		} else if err == nil && s.producers.packed != c.packed {
+			t.Errorf("%s: %d producers are packed, want %d", name, s.producers.packed, c.packed)
+		}
+	}
+}
+
+func TestSnapshotThatEndsInItsTransactionsIsRejected(t *testing.T) {
+	s := twoTransactions()
+	header := appendTransactions([]byte{transactionalVersion}, s.Aborted(), s.txns.below(math.MaxInt64))
+	for n := 1; n < len(header); n++ {
+		if _, err := RestoreParts(header[:n:n], nil, 0); !errors.Is(err, ErrSnapshot) {
+			t.Errorf("the first %d bytes: %v", n, err)
+		}
+	}
+}
+
+// A run has room for the append times of only MaxCachedBatches batches.
+func TestProducerWithAnUncommittedBatchIsNotPacked(t *testing.T) {
+	var s State
+	for i := range record.Offset(MaxCachedBatches + 1) {
+		s.Add(Batch{First: record.Sequence(i), Last: record.Sequence(i), Base: i, Next: i + 1, AppendTime: 7}, 0)
+	}
+	s.SetHighWatermark(MaxCachedBatches)
+	s.StampLastWrites(second, 1e6)
+	packAll(&s, second, math.MaxInt)
+	if got := s.AppendTime(0, MaxCachedBatches); got != 7 {
+		t.Errorf("a retry of the last batch gets the append time %d", got)
 	}
 }
