@@ -12,6 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -197,6 +198,9 @@ func checkerHost(c *Cluster) replication.Host {
 		ReadFileIn: func(node int, dir job.Dir, name string) []byte {
 			data, _ := c.Machines[node].DiskAt(dir).Peek(name)
 			return data
+		},
+		HasFailedReads: func(node int) bool {
+			return c.Machines[node].sumDisks(func(d *simdisk.Disk) int64 { return failedReads(d) + d.Hits(simdisk.NoFiles) }) > 0
 		},
 		SetAside: func(node int, id storage.LogID) []byte { return c.Machines[node].setAside(id) },
 		AssignedDir: func(node int, image metadata.Image, id storage.LogID) (job.Dir, bool) {

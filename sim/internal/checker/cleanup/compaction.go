@@ -107,7 +107,7 @@ func (l *Log) Verify(b record.Batch) (*StoredBatch, *Failure) {
 	if f := l.checkRemovals(stored); f != nil {
 		return nil, f
 	}
-	if f := l.checkHorizon(stored, b); f != nil {
+	if f := cmp.Or(l.checkHorizon(stored, b), l.checkTail(b)); f != nil {
 		return nil, f
 	}
 	l.verified[v] = stored

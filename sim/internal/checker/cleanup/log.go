@@ -55,6 +55,8 @@ type Log struct {
 	// Unobserved is set once a replica's files could not be audited, so that the
 	// model may have missed a removal or a delete horizon.
 	Unobserved bool
+	// TailUnknown is set once a pass may not have found the last data record: a read has failed, or its log was a partial copy.
+	TailUnknown bool
 	// Superseded counts the removed records that had a later record of their key.
 	Superseded int64
 	// Purged counts the expired tombstones that were removed.
@@ -71,6 +73,7 @@ type Log struct {
 	openRecords   map[record.ProducerID][]*Record // committed, and not followed by a marker
 	verified      map[batchVersion]*StoredBatch   // the cached results of Verify
 	passes        []compactionPass                // the runs of the cleaner that have begun, on any replica
+	tail          logTail
 }
 
 // position identifies an original batch: a leader appends one batch at an offset.
@@ -125,6 +128,7 @@ func (l *Log) Append(b record.Batch, earliest, latest record.Timestamp) *Failure
 	}
 	key := position{b.LeaderEpoch(), b.BaseOffset()}
 	l.originals[key] = original
+	l.tail.add(b)
 	// A cached result of Verify would still point to the replaced batch's records.
 	delete(l.verified, batchVersion{key, b.CRC()})
 	return nil

@@ -83,6 +83,10 @@ func (c *jobChecker) trackResult(node *nodeState, result *job.Result) bool {
 		replica.move.completed = true
 		replica.move.config = new(c.Host.TopicConfig(node.index(), j.Log.Topic))
 	}
+	if j, ok := result.Job.(job.Export); ok {
+		replica := node.replica(j.Log)
+		replica.process.exportedWatermark = replica.watermark
+	}
 	// The deletion of a copy may have been submitted while its import was still running.
 	if j, ok := result.Job.(job.Delete); ok {
 		node.replica(j.Log).process.abandonCopyIn(result.Dir)
@@ -117,7 +121,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		replica.dir = dir
 		replica.process.imported = nil
 		replica.move.releasesJobs = true
-		replica.watermark = watermarkState{} // the source may have saved a later one than the copy has
+		replica.watermark = replica.process.exportedWatermark // the source may have saved a later one since
 		offsetsDiffer := view.Start() != replica.log.start || view.End() != replica.log.end()
 		if replica.process.outstandingJobs > 0 || !replica.loss.modelInvalid && offsetsDiffer {
 			c.Violate(checkNameMove, "%s on node %d: [%d, %d) with %d jobs outstanding became [%d, %d)",

@@ -34,6 +34,8 @@ type Host struct {
 	TopicConfig func(node int, id metadata.TopicID) metadata.TopicConfig
 	// ReadFile returns a file's content without a call to the node's disk.
 	ReadFile func(node int, name string) []byte
+	// HasFailedReads, if set, reports whether a node's disks have ever failed to read or to open a file.
+	HasFailedReads func(node int) bool
 
 	// SetAside, if set, returns the contents of a log's files in storage.SetAsideDir, on all disks. It needs Image.
 	SetAside func(node int, id storage.LogID) []byte

@@ -60,6 +60,9 @@ type processState struct {
 	groupsCheckedAt record.Offset  // for __consumer_offsets, the log end when CheckGroups last checked it
 	lastWatermark   *record.Offset // the last one that it has submitted for saving, or nil
 	evidence        epochEvidence  // kept only with a DecisionChecker
+
+	purge             purgeBounds
+	exportedWatermark watermarkState // the source's, when the last move exported the log
 }
 
 // pendingJobs are the submitted jobs that may already have removed bytes of a log. Their results resolve them, or else
