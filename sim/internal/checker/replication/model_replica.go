@@ -61,6 +61,9 @@ type processState struct {
 	lastWatermark   *record.Offset // the last one that it has submitted for saving, or nil
 	evidence        epochEvidence  // kept only with a DecisionChecker
 	sync            syncEvidence   // likewise
+
+	purge             purgeBounds
+	exportedWatermark watermarkState // the source's, when the last move exported the log
 }
 
 // pendingJobs are the submitted jobs that may already have removed bytes of a log. Their results resolve them, or else
