@@ -12,7 +12,6 @@ import (
 
 // Node 1 restarts with a record of epoch 0. Node 2 lacks it, and wins an unverified election.
 func TestDoubtfulTailWithoutASavedWatermark(t *testing.T) {
-	type nodes = []metadata.NodeID
 	const unverifiedEpoch = 2
 	for name, c := range map[string]struct {
 		minISR           string
@@ -22,6 +21,7 @@ func TestDoubtfulTailWithoutASavedWatermark(t *testing.T) {
 		leaderlessIn     record.LeaderEpoch // the epoch without a leader that node 1 sees, or 0
 		offline          bool               // its log is offline in that epoch
 		elr              nodes              // in that epoch
+		passedOverIn     record.LeaderEpoch // the epoch of an earlier unverified election, or 0
 		setsAside        bool
 	}{
 		"late replica":                        {minISR: "2"},
@@ -33,6 +33,8 @@ func TestDoubtfulTailWithoutASavedWatermark(t *testing.T) {
 		"quorum of two and a new replica":     {minISR: "2", quorum: true, adding: nodes{3}},
 		"ineligible":                          {minISR: "2", leaderlessIn: unverifiedEpoch},
 		"ineligible and offline":              {minISR: "2", leaderlessIn: unverifiedEpoch, offline: true, setsAside: true},
+		"former replica with a watermark":     {minISR: "2", hasWatermark: true, adding: nodes{1}},
+		"offline and passed over before":      {minISR: "2", leaderlessIn: unverifiedEpoch, offline: true, passedOverIn: 1},
 		"eligible and offline":                {minISR: "2", leaderlessIn: unverifiedEpoch, offline: true, elr: nodes{1}},
 		"ineligible and offline, but earlier": {minISR: "2", leaderlessIn: unverifiedEpoch - 1, offline: true},
 	} {
@@ -70,7 +72,7 @@ func TestDoubtfulTailWithoutASavedWatermark(t *testing.T) {
 				cl.script("spoil")
 			}
 			if c.leaderlessIn != 0 {
-				assign(metadata.Partition{Leader: metadata.NoNode, LeaderEpoch: c.leaderlessIn, ELR: slices.Concat(c.elr, nodes{2})})
+				assign(metadata.Partition{Leader: metadata.NoNode, LeaderEpoch: c.leaderlessIn, UnverifiedEpoch: c.passedOverIn, ELR: slices.Concat(c.elr, nodes{2})})
 			}
 			if c.offline { // the log is repaired
 				p := n.table.catalog.Partition(clusterLog)

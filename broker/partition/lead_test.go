@@ -58,3 +58,24 @@ func TestAnISRCountsWhenTheMetadataHaveIt(t *testing.T) {
 func (c *cluster) highWatermark(node metadata.NodeID) record.Offset {
 	return c.nodes[node].table.catalog.Partition(clusterLog).Replica.HighWatermark()
 }
+
+func TestEndOfQuorumCommitAppliesBeforeTheNextAssignment(t *testing.T) {
+	for quorum, want := range map[bool]record.Offset{true: 1, false: 0} {
+		c := newCluster(t)
+		leader, topic := c.nodes[1], clusterTopic
+		topic.Config.QuorumCommit = true
+		state := metadata.Partition{
+			Topic: topic.ID, Leader: 1, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Quorum: metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1},
+		}
+		c.setImage(leader, state)
+		var out Out
+		leader.table.Assign(Assignment{Topic: topic, Partition: &state, MinISR: 2}, nil, c.at, &out)
+		topic.Config.QuorumCommit = quorum
+		leader.table.Configure(topic.Name, topic.Config, c.at, &out)
+		c.act(leader, &out)
+		c.script("assign nodes=2 leader=1\nproduce\nrun\nfetch node=2\nrun node=2\nprogress node=2")
+		if got := c.highWatermark(1); got != want {
+			t.Errorf("quorum commit: %t, high watermark %d with two of three copies", quorum, got)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -116,6 +117,44 @@ func TestIdleNodeStopsLookingForProducersToPack(t *testing.T) {
 		}
 		if s.table.maintenance.hasUnpacked {
 			t.Error("the sweep goes on")
+		}
+	}
+}
+
+func TestWhatSuspendsCompaction(t *testing.T) {
+	for name, c := range map[string]struct {
+		arrange  func(*single)
+		compacts bool
+	}{
+		"nothing":      {func(*single) {}, true},
+		"upgrade hold": {func(s *single) { s.partition().Topic.Config.CompactionHeld = true }, false},
+		"offline log":  {func(s *single) { s.partition().OfflineErr = &storage.DamageError{} }, false},
+		"shutdown":     {func(s *single) { s.table.Drain(s.at, &s.out) }, false},
+		"disabled cleaner": {func(s *single) {
+			settings, err := metadata.NewBrokerConfig(configs("log.cleaner.enable=false", "log.cleaner.backoff.ms=100"))
+			s.must(err)
+			s.table.SetBrokerConfig(settings, s.at)
+		}, false},
+	} {
+		s := newTable(t, "segment.ms=5000")
+		c.arrange(s)
+		s.idle()
+		if got := s.table.Stats.Compactions > 0; got != c.compacts {
+			t.Errorf("%s: the log is compacted: %t", name, got)
+		}
+	}
+}
+
+// A node's own clock may be far behind, and a write that it dated would expire early after a restart.
+func TestLastWritesAreSavedOnceTheClusterTimeIsKnown(t *testing.T) {
+	s := newSingle(t)
+	s.at.Cluster = 0
+	s.produce("key", idempotent(0, 0))
+	dirLogs{s.table.catalog.Dirs[0], s.table}.Snapshots(s.at)
+	for i, want := range []int{1, 0} {
+		s.wait(100)
+		if got := len(s.table.Snapshots()); got != want {
+			t.Errorf("checkpoint %d has %d snapshots, want %d", i, got, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -67,5 +68,33 @@ func TestDroppedPartitionIsForgotten(t *testing.T) {
 	r.Events.Wake(local.Moment{}, &local.Out{})
 	if len(r.logs) != 0 || len(r.corrupt) != 0 {
 		t.Errorf("%d corruption records and %d queued logs remain", len(r.logs), len(r.corrupt))
+	}
+}
+
+func TestCorruptFollowerGoesOfflineOnlyIfTheISRCanSpareIt(t *testing.T) {
+	type nodes = []metadata.NodeID
+	for name, x := range map[string]struct {
+		replicas, isr     nodes
+		wantsRecopy, want bool
+	}{
+		"above the minimum":            {nodes{1, 2, 3, 4}, nodes{1, 2, 3}, true, true},
+		"at the minimum":               {nodes{1, 2, 3}, nodes{1, 2}, true, false},
+		"at the minimum with all":      {nodes{1, 2}, nodes{1, 2}, true, true},
+		"outside the ISR":              {nodes{1, 2, 3}, nodes{2, 3}, true, true},
+		"stalled, but can copy ranges": {nodes{1, 2}, nodes{1, 2}, false, false},
+	} {
+		r, p := corruptReplica(t, 2, nil)
+		image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+			&metadata.AddTopic{ID: p.Topic.ID, Name: "t", Configs: []metadata.Config{{Name: metadata.MinISRConfig, Value: "2"}}},
+			&metadata.Partition{Topic: p.Topic.ID, Replicas: x.replicas, ISR: x.isr, Leader: 2},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Image, p.OutsideISRAndELR = image, !slices.Contains(x.isr, 1)
+		r.logs[p].stalled, r.logs[p].wantsRecopy = true, x.wantsRecopy
+		if got := r.mustGoOffline(p, r.logs[p].offlineAt); got != x.want {
+			t.Errorf("%s: goes offline: %t", name, got)
+		}
 	}
 }
