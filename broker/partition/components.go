@@ -60,7 +60,7 @@ func New(cfg Config, rng *rand.Rand) *Table {
 	t.localIO = localIO{Catalog: c, reader: &t.reader, writer: &t.writer, disk: &t.disk, repairer: t.repairer}
 	t.reader = reader{Catalog: c, table: t}
 	t.writer = writer{Catalog: c, table: t}
-	t.watermarks = watermarkSaver{Catalog: c, writer: &t.writer}
+	t.watermarks = watermarkSaver{Catalog: c}
 	t.deletions = deletionManager{Catalog: c, table: t, checkAt: clock.Never, startJobs: map[*local.Partition]logStartJobs{}}
 	t.isr = isrManager{Catalog: c, table: t}
 	t.follower = follower{Catalog: c, table: t}

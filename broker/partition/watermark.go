@@ -22,7 +22,6 @@ const (
 // one, they get a job of their own.
 type watermarkSaver struct {
 	*local.Catalog
-	writer *writer
 }
 
 // changed schedules the saving of a partition's high watermark. A log that has saved one goes on doing so even without
