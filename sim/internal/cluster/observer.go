@@ -186,6 +186,7 @@ func checkerHost(c *Cluster) replication.Host {
 		ReserveBytes:         c.Config.Cleanup.ReserveBytes,
 		Clock:                c.Clocks.bounds,
 		StartClock:           c.Clocks.startClock,
+		Now:                  func(node int) clock.Instant { return c.Machines[node].Now() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
 		Status: func(node int, id storage.LogID) (partition.Glance, bool) {
 			return c.Machines[node].Node.Table().Glance(id)

@@ -98,3 +98,17 @@ func TestCorruptFollowerGoesOfflineOnlyIfTheISRCanSpareIt(t *testing.T) {
 		}
 	}
 }
+
+func TestCorruptLogWithoutOtherReplicasGoesOfflineAtOnce(t *testing.T) {
+	r, p := corruptReplica(t, 1, nil)
+	self := []metadata.NodeID{1}
+	image, _, err := metadata.Apply(r.Image, 2, []metadata.Record{&metadata.Partition{Topic: p.Topic.ID, Epoch: 1, Replicas: self, ISR: self, Leader: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Image = image
+	r.ReadFailed(p, &storage.DamageError{File: "f", What: "checksum"}, local.Moment{}, &local.Out{})
+	if p.OfflineErr == nil {
+		t.Error("the log waits for a repair from another replica")
+	}
+}

@@ -28,6 +28,7 @@ func (c *faultTracker) ProcessExited(nodeIndex int) {
 	for i := range node.dirs {
 		node.dirs[i].belowReserve = false
 	}
+	clear(node.writes[:])
 	clear(node.unmodelledJobs)
 	clear(node.recoveredLogs)
 	if node.dataLoss == lostWhileRunning {

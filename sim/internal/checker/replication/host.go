@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/linearizability/history"
@@ -26,6 +27,8 @@ type Host struct {
 	// StartClock, if set, returns the present by the earliest clock with which a running node may have started. It
 	// reports false if that clock was not behind.
 	StartClock func(node int) (record.Timestamp, bool)
+	// Now, if set, reads the monotonic clock of a running node. It needs Image.
+	Now func(node int) clock.Instant
 	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
 	// Status, if set, returns a running node's current status of a replica, which the checker otherwise sees after each step.

@@ -40,6 +40,7 @@ type nodeState struct {
 	tailLost bool
 
 	dirs     [maxDirs]dirState
+	writes   [maxDirs]dirWrites
 	usedDirs int // how many of them were ever recovered
 	// A node may have logs of one partition in several directories, but only the one in the replica's
 	// directory has a model (see dirs.go). unmodelledJobs counts the outstanding jobs for the others.

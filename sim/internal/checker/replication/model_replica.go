@@ -55,6 +55,7 @@ type processState struct {
 	outstandingJobs int            // jobs that have no final result yet
 	imported        *importedLog   // the finished copy in another directory during a move, or nil
 	heldAppends     []appendTime   // accepted during a move, and not submitted yet
+	unsaved         unsavedState   // its high watermark and producer state
 	rolledAt        record.Offset  // the log end after the last Roll job
 	finalGapEnd     record.Offset  // the limit of the last Read job that found only an empty batch
 	groupsCheckedAt record.Offset  // for __consumer_offsets, the log end when CheckGroups last checked it

@@ -72,6 +72,7 @@ func (c *statusChecker) CheckAllPartitions(nodeIndex int, table *partition.Table
 	node := c.nodes[nodeIndex]
 	for _, status := range table.Status() {
 		c.checkReplica(node, &status.Glance)
+		c.checkWatermarkDue(node.replica(status.Log), table)
 		if status.Damage == nil {
 			replica := node.replica(status.Log)
 			replica.last.hashedAt = status.OnDisk
@@ -102,6 +103,7 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 			c.logIDs[p] = status.Log
 		}
 	}
+	c.noteUnsavedWatermark(replica, status)
 	if status.Repairing {
 		replica.process.foundCorruption = ""
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // This file checks that replicas save their high watermarks. That a recovered one covers only committed records follows
-// from observeHighWatermark. A script checks that an idle replica saves its last one in time.
+// from observeHighWatermark. saves.go checks that they are saved in time.
 
 const checkWatermarkSurvives = "a saved high watermark survives a crash"
 
