@@ -26,7 +26,7 @@ LATEST_RELEASE = $(lastword $(ALL_RELEASES))
 # Those that make upgrade uses. RELEASES=all selects every release, and RELEASE=commit one.
 RELEASES ?= $(firstword $(ALL_RELEASES)) $(lastword $(filter-out $(LATEST_RELEASE),$(ALL_RELEASES))) $(LATEST_RELEASE)
 
-# Every target but test-short, test-changed and coverage runs the tests that call longtest.Skip.
+# Every target but the short tests runs the tests that call longtest.Skip.
 export LONG_TESTS = 1
 
 # The tests that make maelstrom runs when it has no Maelstrom.
@@ -54,7 +54,7 @@ export GOFLAGS := $(BUILD_FLAGS) $(subst $(BUILD_FLAGS),,$(shell $(GO) env GOFLA
 # By default a program that is built with -race sleeps for a second at exit, and some tests run hundreds.
 export GORACE ?= atexit_sleep_ms=0
 
-# Property tests generate the same cases in every run. make rapid draws new ones.
+# Property tests generate the same cases in every run. make test SUITE=rapid draws new ones.
 export RAPID_SEED ?= 1
 
 # again COMMAND: runs it and, if it fails, says how to run it alone.
@@ -65,9 +65,13 @@ endef
 # check-module DIR,FLAGS: runs go vet and staticcheck on a nested module.
 check-module = $(call again,staticcheck=$$($(GO) tool -n staticcheck) && (cd $(1) && $(GO) vet $(2) ./... && GOGC=300 $$staticcheck $(2) ./...))
 
-# suite DEFAULT: the flags in the variable TARGET.SUITE, for a target that has several suites.
+# A target with several suites has a variable TARGET.SUITE for each, and TARGET.SUITE.needs for its prerequisites.
 SUITE =
+# suite DEFAULT: the variable of the selected suite.
 suite = $(if $(SUITE),$(or $($@.$(SUITE)),$(error make $@ has no SUITE=$(SUITE); see make help-all)),$($@.$(1)))
+# needs DEFAULT: its prerequisites.
+needs = $($@.$(or $(SUITE),$(1)).needs)
+.SECONDEXPANSION:
 
 # each-release COMMAND: runs it with the source of each release in $RELEASE_SOURCE.
 define each-release
@@ -83,8 +87,9 @@ MAIN_TARGETS = run build install demo test-changed test check test-long release-
 help: ## list the main targets
 	@for target in $(MAIN_TARGETS); do printf '  make %-13s %s\n' $$target "$$(sed -n "s/^$$target:.*## //p" $(MAKEFILE_LIST))"; done
 
-help-all: ## list all targets
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help-all: ## list all targets and their suites
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s:\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 } \
+		/^## SUITE=/ { n = index($$0, ": "); printf "    %-20s %s\n", substr($$0, 4, n - 4), substr($$0, n + 2) }' $(MAKEFILE_LIST)
 
 build: ## build all binaries into ./bin
 	CGO_ENABLED=0 $(GO) build -o bin/ ./cmd/pawl*
@@ -116,7 +121,7 @@ release-tags: ## create each missing git tag of RELEASE_TAGS; none is moved or p
 		[ "$$(git rev-parse --quiet --verify "refs/tags/$$tag^{commit}")" = $$commit ] || git tag $$tag $$commit; echo "$$tag $$commit"; done
 
 # tools.mk is last, because its prerequisites use variables of the others.
-include $(patsubst %,.ci/make/%.mk,checks release simulation system packaging bench tools)
+include $(patsubst %,.ci/make/%.mk,tests checks release simulation system packaging bench tools)
 
 # Every target whose name has no slash is a command.
-.PHONY: bin/pawl bin/pawlsim bin/pawlsim-invariants $(shell sed -nE 's/^([a-z][a-z0-9 -]*):( .*)?$$/\1/p' $(MAKEFILE_LIST))
+.PHONY: tools/podman tools/java tools/kubernetes bin/pawl bin/pawlsim bin/pawlsim-invariants $(shell sed -nE 's/^([a-z][a-z0-9 -]*):( .*)?$$/\1/p' $(MAKEFILE_LIST))

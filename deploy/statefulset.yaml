@@ -1,4 +1,4 @@
-# Generated from deploy/helm by make manifest.
+# Generated from deploy/helm by make test-helm SUITE=manifest.
 # A three-node cluster without authentication, for Kubernetes 1.28 or later.
 # Set the image, then apply the file to any namespace. Clients use pawl:9092.
 # Unlike the chart, it prefers separate hosts but does not require them; see docs/operations/kubernetes.md.

@@ -1,27 +1,20 @@
 ##@ Packages, containers and Kubernetes
-.PHONY: test-containers test-containers-short podman java-tools
 
 test-packaging: ## test the archives and make install (Linux; needs zip and unzip)
 	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
 
 IN_PODMAN = -count=1 -v -exec "env PAWL=$(abspath $(or $(PAWL),bin/pawl)) $(1) $(CURDIR)/.ci/with-podman"
 
-test-containers-short: podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
+test-containers-short: tools/podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
 	$(SYSTEM_TEST) $(call IN_PODMAN) -timeout 30m -tags containers ./systemtest/containers -short $(CONTAINERS)
 
 CONTAINER_DATA = workloads/internal/systemtest/containers/testdata
 CONTAINER_TOOLS = bin/outages bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
 
-test-containers: podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) ## the images, Compose, Testcontainers and the Debian unit under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
+test-containers: tools/podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) ## the images, Compose, Testcontainers and the Debian unit under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
 	$(GO) mod download
 	$(SYSTEM_TEST) $(call IN_PODMAN,DEBIAN_ROOT=$(CURDIR)/bin/debian-systemd.tar) -timeout 2h -tags containers ./systemtest/containers \
 		-compose $(abspath $(COMPOSE)) $(CONTAINERS)
-
-test-image: ## the part of test-containers that builds the Dockerfile and runs its images
-	@$(MAKE) --no-print-directory test-containers CONTAINERS="-run 'TestImage|TestTestcontainers'"
-
-test-deb: ## the part of test-containers that installs the Debian package under systemd
-	@$(MAKE) --no-print-directory test-containers CONTAINERS="-run TestDebian"
 
 # The tests replace the package's binary by PAWL.
 bin/pawl.deb: deploy/dist.sh $(wildcard deploy/debian/*)
@@ -31,24 +24,25 @@ bin/pawl.deb: deploy/dist.sh $(wildcard deploy/debian/*)
 HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
 
 test-helm: $(HELM) ## lint and render the Helm chart (needs the git history; installs Helm unless HELM names it)
-	@$(call again,$(HELM_TEST) -run ^TestChart)
+	@$(call again,$(HELM_TEST) $(call suite,all))
+
+test-helm.all = -run ^TestChart
+## SUITE=manifest: generate deploy/statefulset.yaml from the chart
+test-helm.manifest = -run ^TestChartGeneratesManifest -rewrite
 
 HELM3 ?= bin/helm3/bin/helm
 RELEASED_PAWL ?= bin/pawl-0.8.0
 IN_KUBERNETES = PAWL=$(abspath $(or $(PAWL),bin/pawl)) KUBE_BIN=$(abspath $(KUBE_BIN)) CONTAINERD_ROOT=$(CURDIR)/bin/containerd $(CURDIR)/.ci/with-kubernetes
 
-kubernetes-tools: podman $(if $(PAWL),,bin/pawl) $(KUBE_BIN)/kubelet bin/containerd
+tools/kubernetes: tools/podman $(if $(PAWL),,bin/pawl) $(KUBE_BIN)/kubelet bin/containerd
 	@$(call apt-install,busybox-static python3)
 
-test-kubernetes: kubernetes-tools $(HELM) $(HELM3) bin/helmlibrary $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
+test-kubernetes: tools/kubernetes $(HELM) $(HELM3) bin/helmlibrary $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
 	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env RELEASED_PAWL=$(abspath $(RELEASED_PAWL)) $(IN_KUBERNETES)" -run ^TestKubernetes \
 		-helm3 $(abspath $(HELM3)) -helm-library $(CURDIR)/bin/helmlibrary $(KUBERNETES)
 
-kubernetes-shell: kubernetes-tools $(HELM) ## open a shell in such a Kubernetes, which ends with it (PAWL=binary; COMMAND replaces the shell)
+kubernetes-shell: tools/kubernetes $(HELM) ## open a shell in such a Kubernetes, which ends with it (PAWL=binary; COMMAND replaces the shell)
 	@PATH="$(abspath $(dir $(HELM))):$$PATH" $(IN_KUBERNETES) $(or $(COMMAND),bash)
-
-manifest: $(HELM) ## generate deploy/statefulset.yaml from the chart
-	$(HELM_TEST) -run ^TestChartGeneratesManifest -rewrite
 
 test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (Linux; needs qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo "install qemu-user" >&2; exit 1; }

@@ -1,4 +1,4 @@
-##@ Before a release
+##@ Releases, and the search for new faults
 
 # The release that is being checked: by default the next minor version after the last of RELEASE_TAGS.
 NEXT_RELEASE = $(shell awk -F '[v.=]' '{ print $$2 "." $$3 + 1 ".0" }' <<<'$(lastword $(RELEASE_TAGS))')
@@ -25,36 +25,20 @@ release-check release-check-idle: export STEPS_VARIABLES = $(filter-out RESUME=%
 
 # The background steps have no wall-clock limits. Those that are Go tests, and so have a timeout, come when kafka-tests has ended.
 release-check: build ## the long, rarely failing steps that CI leaves out, with the seeds of the next release (RESUME=1, NEXT_RELEASE=version)
-	@$(STEPS) --record bin/release-check kafka-tests test-containers race-hosts upgrade test-packaging test-kubernetes test-azure \
-		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" "test-serializers SEED=$(RELEASE_SEED)" \
-		"conformance REQUESTS=20000 CONFIGS=three-nodes SEED=$(RELEASE_SEED)" test-s3-short \
-		--background test-release-seeds test-release-sequences "test-known-issues PAIRED=1" "test-power-cuts POWER_CUTS=power-cut" \
-		"rapid RUNS=2 CHECKS=100 FIRST_SEED=$(RELEASE_SEED)" "avro-oracle SEED=$(RELEASE_SEED)" test-helm vet-platforms test-mutants test-lab demo
+	@$(STEPS) --record bin/release-check kafka-tests test-containers "race SUITE=hosts" upgrade test-packaging test-kubernetes "interop SUITE=azure" \
+		"test-chaos EXAMPLES=pytest" "test-chaos EXAMPLES=junit" "interop SUITE=serializers SEED=$(RELEASE_SEED)" \
+		"conformance REQUESTS=20000 CONFIGS=three-nodes SEED=$(RELEASE_SEED)" "interop SUITE=s3-short" \
+		--background "sim SUITE=release" "test-sequences SUITE=release" "test-known-issues PAIRED=1" "test-power-cuts POWER_CUTS=power-cut" \
+		"test SUITE=rapid RUNS=2 CHECKS=100 FIRST_SEED=$(RELEASE_SEED)" "interop SUITE=avro SEED=$(RELEASE_SEED)" test-helm "check SUITE=platforms" \
+		"zoo SUITE=sample" mutate "test SUITE=lab" demo
 
 release-check-idle: build ## the steps before a release that measure time, and so need an idle machine (RESUME=1)
-	@$(STEPS) --record bin/release-check compare-clients availability compare-cpu
-
-test-release-seeds: bin/pawlsim ## simulate the seeds of the next release (RELEASE_SEEDS=500)
-	@set -x; $(call sweep-seeds,$(call seed-range,$(RELEASE_SEED),$(RELEASE_SEEDS))) --min-checked $(MIN_CHECKED_SEEDS)
-
-test-release-sequences: bin/pawlsim $(RELEASED_SIM) ## run the sequences of the next release, beside the latest one (RELEASE_SEQUENCES=250)
-	@set -x; $(call sweep-sequences,$(call seed-range,$(RELEASE_SEED),$(RELEASE_SEQUENCES))) --min-checked $(MIN_CHECKED_SEQUENCES)
-
-test-known-issues: bin/pawlsim $(if $(PAIRED),$(RELEASED_SIM)) ## each open fault must have its expected verdict (PAIRED=1 compares with the latest release)
-	@$(call again,bin/pawlsim known-issues $(KNOWN_ISSUES) $(if $(PAIRED),--baseline $(RELEASED_SIM)))
+	@$(STEPS) --record bin/release-check compare-clients "outages SUITE=loopback" "bench SUITE=cpu"
 
 $(RELEASED_SIM):
 	.ci/with-release $(LATEST_RELEASE) '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/$@ ./cmd/pawlsim'
 
-##@ The search for new faults
-
 search: bin/pawlsim ## simulations, sequences and property tests with fresh seeds; saves what fails in bin/found (FRESH_SEEDS=500)
-	@$(STEPS) test-fresh-seeds test-fresh-sequences "rapid RUNS=3 CHECKS=100"
+	@$(STEPS) "sim SUITE=fresh" "test-sequences SUITE=fresh" "test SUITE=rapid RUNS=3 CHECKS=100"
 
 DRAW_SEED = first=$$(($$(od -An -tu4 -N4 /dev/urandom) + 1))
-
-test-fresh-seeds: bin/pawlsim ## simulate a range of seeds that it draws and prints (FRESH_SEEDS=500)
-	@$(DRAW_SEED); set -x; $(call sweep-seeds,$(call seed-range,$$first,$(FRESH_SEEDS)))
-
-test-fresh-sequences: bin/pawlsim $(RELEASED_SIM) ## the same for sequences, beside the latest release (FRESH_SEEDS=500)
-	@$(DRAW_SEED); set -x; $(call sweep-sequences,$(call seed-range,$$first,$(FRESH_SEEDS)))

@@ -1,7 +1,16 @@
 ##@ Simulation
 
-SEEDS    ?= 1-20000
+SEEDS    ?= $(if $(filter builds,$(SUITE)),1-1000,1-20000)
 BUG      ?= R-majority
+CI_SEEDS ?= 1-500
+CI_NODES ?= 0
+CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
+# Mutants that lose, duplicate, reorder, serve stale data and stall. The promises alone must kill them.
+CI_HARM  ?= R-ack,T02b,T-gap,R14b,L12
+SECOND_SIM ?= bin/pawlsim-invariants
+SEQUENCES  ?= 1-50
+POWER_CUTS ?= power-cut/sample
+KNOWN_ISSUES = docs/simulation/scenarios/limits
 
 # Clock drift beyond the lease bound: reads may be stale, but all other guarantees hold.
 BEYOND = clock-beyond,kill,isolate,partition,pause
@@ -9,9 +18,55 @@ BEYOND = clock-beyond,kill,isolate,partition,pause
 demo: bin/pawlsim ## plant a bug in a copy of the broker, watch it lose a record, and write the report (BUG names another mutant)
 	@$(if $(filter R-majority,$(BUG)),EXPECT='a committed record was lost') .ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises)
 
-sim: build bin/pawlsim-invariants ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
-	@$(call again,bin/pawlsim-invariants sweep --require-marks --seeds $(SEEDS))
-	@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
+sim: $$(call needs,sweep) ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
+	$(call suite,sweep)
+
+sim.sweep.needs = build bin/pawlsim-invariants
+define sim.sweep
+@$(call again,bin/pawlsim-invariants sweep --require-marks --seeds $(SEEDS))
+@$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
+endef
+
+## SUITE=twice: run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
+sim.twice.needs = bin/pawlsim $(SECOND_SIM)
+sim.twice = @for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
+
+## SUITE=builds: compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
+sim.builds = @$(call again,.ci/determinism $(SEEDS))
+
+## SUITE=release: the seeds of the next release (RELEASE_SEEDS=500)
+sim.release.needs = bin/pawlsim
+sim.release = @set -x; $(call sweep-seeds,$(call seed-range,$(RELEASE_SEED),$(RELEASE_SEEDS))) --min-checked $(MIN_CHECKED_SEEDS)
+
+## SUITE=fresh: a range of seeds that it draws and prints (FRESH_SEEDS=500)
+sim.fresh.needs = bin/pawlsim
+sim.fresh = @$(DRAW_SEED); set -x; $(call sweep-seeds,$(call seed-range,$$first,$(FRESH_SEEDS)))
+
+test-sequences: bin/pawlsim $$(call needs,fixed) ## clients must resume after generated sequences of faults (SEQUENCES=1-50)
+	$(call suite,fixed)
+
+test-sequences.fixed = @$(call again,bin/pawlsim incidents --sequences $(SEQUENCES) --known-issues $(KNOWN_ISSUES))
+
+## SUITE=release: those of the next release, beside the latest one (RELEASE_SEQUENCES=250)
+test-sequences.release.needs = $(RELEASED_SIM)
+test-sequences.release = @set -x; $(call sweep-sequences,$(call seed-range,$(RELEASE_SEED),$(RELEASE_SEQUENCES))) --min-checked $(MIN_CHECKED_SEQUENCES)
+
+## SUITE=fresh: a range that it draws and prints, beside the latest release (FRESH_SEEDS=500)
+test-sequences.fresh.needs = $(RELEASED_SIM)
+test-sequences.fresh = @$(DRAW_SEED); set -x; $(call sweep-sequences,$(call seed-range,$$first,$(FRESH_SEEDS)))
+
+test-incidents: bin/pawlsim ## no ordinary incident may be worse than in sim/incidents.txt (INCIDENTS="three-isr/kill --seed 7")
+	@$(call again,bin/pawlsim incidents --accepted sim/incidents.txt $(INCIDENTS))
+
+tighten-incidents: bin/pawlsim ## write new and improved results to sim/incidents.txt, and to the manual's table
+	bin/pawlsim incidents --accepted sim/incidents.txt --tighten $(INCIDENTS)
+	$(GOTEST) -count=1 ./sim/cli/internal/incident -run Accepted -rewrite
+
+test-power-cuts: bin/pawlsim ## each power cut of a fixed sample must have its documented outcome (POWER_CUTS=power-cut runs all)
+	@$(call again,bin/pawlsim incidents $(POWER_CUTS))
+
+test-known-issues: bin/pawlsim $(if $(PAIRED),$(RELEASED_SIM)) ## each open fault must have its expected verdict (PAIRED=1 compares with the latest release)
+	@$(call again,bin/pawlsim known-issues $(KNOWN_ISSUES) $(if $(PAIRED),--baseline $(RELEASED_SIM)))
 
 # Without the tag, a wait for one of franz-go's mutexes stops virtual time in a rare sequence.
 operator: SEEDS = 1-5000
@@ -21,10 +76,6 @@ operator: ## random sequences of commands and faults against whole nodes in virt
 exhaust: build ## inject a fault at each call of a short run, then a second power failure at each call of recovery (up to an hour)
 	@$(call again,bin/pawlsim exhaust --states 20 --pairs 10)
 	@$(call again,bin/pawlsim exhaust --faults power --states 1 --twice)
-
-determinism: SEEDS = 1-1000
-determinism: ## compare trace hashes across six builds, including WebAssembly under Node.js (SEEDS=1-1000)
-	@$(call again,.ci/determinism $(SEEDS))
 
 check-change: ## simulate the code that differs from a commit, and list what no run reached (BASE=HEAD SEED=1 CHANGE="--time 2m")
 	@mkdir -p bin/_change
@@ -39,11 +90,16 @@ compare: bin/pawlsim ## measure the working tree beside a commit, seed by seed (
 		CGO_ENABLED=0 $(GO) build -C "$$tree" -o "$(CURDIR)/$$base" ./cmd/pawlsim; \
 	fi && bin/pawlsim compare --build '$(BASE)'=$$base --build tree=bin/pawlsim $(COMPARE)
 
-zoo: build ## apply each known-bug mutant; the simulator must kill it within its seed budget
-	@$(call again,bin/pawlsim zoo)
+zoo: bin/pawlsim ## apply each known-bug mutant; the simulator must kill it within its seed budget
+	@$(call again,bin/pawlsim zoo $(call suite))
 
-mutate: build ## mutation testing of the whole core (days; resumes if interrupted)
-	@$(call again,bin/pawlsim mutate)
+## SUITE=sample: a few of them (CI_ZOO)
+zoo.sample = --id $(CI_ZOO)
+## SUITE=harm: the promises alone must kill a mutant for each kind of harm (CI_HARM)
+zoo.harm = --checks promises --id $(CI_HARM)
+
+mutate: bin/pawlsim ## mutation testing of the lines that have changed since the latest release
+	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 150 --seeds 3 --power-cuts 1 --tests 8 --jobs 1 --time 30m --least 40)
 
 maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
 ifdef MAELSTROM

@@ -5,8 +5,35 @@ COMMIT   ?= isr quorum switch
 DAMAGES  ?= -1
 REQUESTS   ?= 100000
 
-interop: ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
+interop: $$(call needs,clients) ## test third-party Kafka clients against a real broker (over an hour on two slow cores)
+	$(call suite,clients)
+
+interop.clients = @$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags interop ./systemtest/interop)
+
+## SUITE=serializers: round trips of generated schemas between Confluent's serializers and pawl (needs Python and npm; SEED=1)
+interop.serializers = @$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
+
+## SUITE=avro: compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
+interop.avro = @$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
+
+## SUITE=s3: tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
+interop.s3.needs = $(WEED) bin/kafka
+define interop.s3
+@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
+@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./systemtest/tiering $(S3))
+@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -tags s3 -run S3 ./systemtest/disaster)
+endef
+
+## SUITE=s3-short: the tiered topics of s3, with one round of faults
+interop.s3-short.needs = $(WEED) bin/kafka
+interop.s3-short = @$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -timeout 30m -tags s3 -run S3 ./systemtest/tiering -budgets 1)
+
+## SUITE=azure: the store tests, a tiered topic and a backup on Azurite, which this installs with npm unless AZURITE names azurite-blob
+interop.azure.needs = $(AZURITE)
+define interop.azure
+@$(call again,.ci/with-azure $(AZURITE) $(GOTEST) -count=1 -run /azure ./internal/objstore)
+@$(call again,.ci/with-azure $(AZURITE) $(SYSTEM_TEST) -count=1 -tags azure -run Azure ./systemtest/tiering)
+endef
 
 test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, sqlite3, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript avro sqlite outbox")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
@@ -16,24 +43,6 @@ chaos-family: bin/pawl $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl chaos on a
 	$(GO) -C workloads/internal build -o ../../bin/chaosfamily ./chaosfamily
 	bin/chaosfamily --pawl bin/pawl$(BASELINE:%=-%) --round $(SEED)
 
-avro-oracle: ## compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
-	@$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
-
-test-serializers: ## round trips of generated schemas between Confluent's serializers and pawl (needs Python and npm; SEED=1)
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
-
-test-s3: $(WEED) bin/kafka ## tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
-	@$(call again,.ci/with-s3 $(WEED) $(GOTEST) -count=1 ./internal/objstore)
-	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -v -timeout 1h -tags s3 -run S3 ./systemtest/tiering $(S3))
-	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -tags s3 -run S3 ./systemtest/disaster)
-
-test-s3-short: $(WEED) bin/kafka ## the tiered topics of make test-s3, with one round of faults
-	@$(call again,.ci/with-s3 $(WEED) $(SYSTEM_TEST) -count=1 -timeout 30m -tags s3 -run S3 ./systemtest/tiering -budgets 1)
-
-test-azure: $(AZURITE) ## the store tests, a tiered topic and a backup on Azurite, which this installs with npm unless AZURITE names azurite-blob
-	@$(call again,.ci/with-azure $(AZURITE) $(GOTEST) -count=1 -run /azure ./internal/objstore)
-	@$(call again,.ci/with-azure $(AZURITE) $(SYSTEM_TEST) -count=1 -tags azure -run Azure ./systemtest/tiering)
-
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer, and on three nodes (needs a JDK and Maven; CONFIGS=secured,default,three-nodes, REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
 	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
@@ -42,13 +51,17 @@ SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
 # The release check keeps the results in STEPS_DIR, so that it never resumes from those of another commit.
 kafka-tests: $(if $(PAWL)$(KAFKA)$(RECOUNT),,bin/pawl) bin/kafka-tests/classes ## Apache Kafka's own integration tests against pawl; needs Linux, a JDK and Maven (TESTS=classes, RESUME=1, RECOUNT=1, RECORD=1, KAFKA=1, PAWL=binary)
-	@java $(SHORT_JVM) -cp bin/kafka-tests/classes -Dsource=$(KAFKA_TESTS) -Dbuild=bin/kafka-tests \
-		-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),$(or $(STEPS_DIR),bin)/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
-		-Dworkers=$(WORKERS) -Dhang=$(HANG) -Dresume=$(RESUME) -Drecount=$(RECOUNT) -Drecord=$(RECORD) runner.Main $(TESTS)
+	$(call suite,all)
 
-kafka-tests-sample: ## a sample of make kafka-tests from each harness, and the tests of its runner
-	@$(MAKE) --no-print-directory kafka-tests TESTS="$$(grep -v '^#' $(KAFKA_TESTS)/sample.txt | xargs)"
-	@$(call again,$(SYSTEM_TEST) -count=1 -tags interop ./systemtest/kafkatests)
+kafka-tests.all = @java $(SHORT_JVM) -cp bin/kafka-tests/classes -Dsource=$(KAFKA_TESTS) -Dbuild=bin/kafka-tests \
+	-Dpawl=$(if $(KAFKA),,$(or $(PAWL),bin/pawl)) -Dout=$(or $(RESULTS),$(or $(STEPS_DIR),bin)/kafka-tests/$(if $(KAFKA),kafka,pawl)) \
+	-Dworkers=$(WORKERS) -Dhang=$(HANG) -Dresume=$(RESUME) -Drecount=$(RECOUNT) -Drecord=$(RECORD) runner.Main $(TESTS)
+
+## SUITE=sample: a sample from each harness, and the tests of the runner
+define kafka-tests.sample
+$(kafka-tests.all) $$(grep -v '^#' $(KAFKA_TESTS)/sample.txt)
+@$(call again,$(SYSTEM_TEST) -count=1 -tags interop ./systemtest/kafkatests)
+endef
 
 test-kerberos: bin/kerberos bin/kafka ## clients, peers, commands and a link from Kafka against a private MIT KDC (needs Debian, kcat, a JDK and Maven)
 	@$(call again,$(SYSTEM_TEST) -count=1 -timeout 30m -tags kerberos ./systemtest/kerberos)
@@ -66,22 +79,31 @@ fixtures: ## write the data directories of RELEASE that the tests open (once per
 	$(if $(RELEASE),,$(error name the release: make fixtures RELEASE=commit))
 	.ci/with-release $(RELEASE) '$(SYSTEM_TEST) -count=1 -tags upgrade -run ^TestWriteFixtures ./systemtest/upgrade -fixtures $(RELEASE)'
 
-monitoring: console-check ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
+monitoring: ## metrics, alerts and the console against Prometheus, Alertmanager and Chromium (.ci/run names the packages)
+	$(check.console)
 	@files=$$(grep -rlE --include='*_test.go' '^//go:build monitoring' $(SOURCES)); \
 	tests=$$(sed -nE 's/^func (Test[A-Za-z0-9_]*)\(.*/\1/p' $$files | paste -sd '|' -); \
 	dirs=$$(printf '../../%s\n' $$files | xargs -n1 dirname | sort -u); \
 	set -x; $(SYSTEM_TEST) -count=1 -timeout 30m -tags monitoring -run "^($$tests)\$$" $$dirs
 
-LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/internal/systemtest/outages/loopback_*_test.go | paste -sd '|' -)
-availability: build ## the outage tests that need no root: slow links, SIGSTOP, no quorum and busy cores (AVAIL="-rtt 600ms -rounds 5 -busy 10m -burners 4")
-	@$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run "$(LOOPBACK_TESTS)" -pawl $(CURDIR)/bin/pawl $(AVAIL))
+outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) $$(call needs,hosts) ## real clients under lasting faults of hosts, links and disks; Linux and root (KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
+	$(call suite,hosts) $(OUTAGES)
 
-outages.distance = -run 'Distance|SharedLink' -parallel 1
-# The sample checks recovery, but no times.
-outages.sample = -run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 -faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume
-outages: $(if $(PAWL),,bin/pawl) $(if $(BASELINE),bin/pawl-$(BASELINE)) bin/outages ## real clients under lasting faults of hosts, links and disks; Linux and root (SUITE=distance or sample, KAFKA=1, PAWL=binary, BASELINE=commit, OUTAGES="-faults silent")
-	$(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$(($(if $(BASELINE),2,6) * $$(nproc))) \
-		$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka) $(call suite) $(OUTAGES)
+outages.hosts.needs = bin/outages
+outages.hosts = $(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run Outage -parallel $$(($(if $(BASELINE),2,6) * $$(nproc))) \
+	$(if $(PAWL),-pawl $(abspath $(PAWL))) $(if $(BASELINE),-baseline $(abspath bin/pawl-$(BASELINE))) $(if $(KAFKA),-kafka)
+
+## SUITE=distance: slow, narrow and shared links
+outages.distance.needs = bin/outages
+outages.distance = $(outages.hosts) -run 'Distance|SharedLink' -parallel 1
+
+## SUITE=sample: a few faults; it checks recovery, but no times
+outages.sample.needs = bin/outages
+outages.sample = $(outages.hosts) -run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 -faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume
+
+LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/internal/systemtest/outages/loopback_*_test.go | paste -sd '|' -)
+## SUITE=loopback: the tests that need no root: slow links, SIGSTOP, no quorum and busy cores (OUTAGES="-rtt 600ms -rounds 5 -busy 10m -burners 4")
+outages.loopback = $(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run "$(LOOPBACK_TESTS)" -pawl $(abspath $(or $(PAWL),bin/pawl))
 
 compare-clients: ## fail if real clients fare worse than with the latest release, in the outages or on a shared link (BASELINE=commit)
 	@$(MAKE) --no-print-directory outages BASELINE=$(or $(BASELINE),$(LATEST_RELEASE)) OUTAGES="-run 'SharedLink|AcksOne|OtherClients|Outage' -load 9s $(OUTAGES)"

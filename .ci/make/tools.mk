@@ -6,7 +6,7 @@ apt-install = [ "$$(dpkg-query -W -f '$${db:Status-Status}\n' $(1) 2>&1 | sort -
 	{ echo "This machine cannot run the container tests: they need root and Debian's packages $(1)" >&2; exit 1; }
 
 PODMAN_PACKAGES = podman runc netavark aardvark-dns iptables iproute2 catatonit curl haproxy openssl ca-certificates
-podman:
+tools/podman:
 	@$(call apt-install,$(PODMAN_PACKAGES))
 
 # Later versions need a newer Node.js than Debian has.
@@ -92,8 +92,8 @@ bin/kerberos:
 bin/testcontainers-go: $(wildcard $(CONTAINER_DATA)/go/*)
 	GOWORK=off $(GO) -C $(CONTAINER_DATA)/go build -o $(CURDIR)/$@
 
-bin/testcontainers-java: $(CONTAINER_DATA)/java/pom.xml | java-tools
-java-tools:
+bin/testcontainers-java: $(CONTAINER_DATA)/java/pom.xml | tools/java
+tools/java:
 	@command -v mvn >/dev/null && command -v javac >/dev/null || $(call apt-install,maven default-jdk-headless)
 
 # The suite and the mirror for debootstrap, by default those of this machine's apt.

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [check, test, govulncheck]
+        target: [check, test, check SUITE=vulnerabilities]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -19,11 +19,11 @@ import (
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 )
 
-// serverURL returns a new prefix on the server of make test-s3 or make test-azure, or skips the test.
+// serverURL returns a new prefix on the server of make interop SUITE=s3 or make interop SUITE=azure, or skips the test.
 func serverURL(t *testing.T, kind string) objstore.URL {
 	text := os.Getenv("TEST_" + strings.ToUpper(kind) + "_URL")
 	if text == "" {
-		t.Skip("needs a server; run make test-" + kind)
+		t.Skip("needs a server; run make interop SUITE=" + kind)
 	}
 	u, err := objstore.ParseURL(text)
 	must(t, err)

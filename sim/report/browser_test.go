@@ -69,6 +69,6 @@ func TestReportsInABrowser(t *testing.T) {
 	cmd.Stdout = t.Output()
 	cmd.Stderr = cmd.Stdout
 	if err := cmd.Run(); err != nil {
-		t.Errorf("report.mjs: %v (it needs Node.js, Chromium and `make console-check`)", err)
+		t.Errorf("report.mjs: %v (it needs Node.js, Chromium and `make check SUITE=console`)", err)
 	}
 }

@@ -248,7 +248,7 @@ func TestManualHasThePublishedResults(t *testing.T) {
 	}
 	for path, want := range pages {
 		if got, _ := os.ReadFile(path); string(got) != want {
-			t.Errorf("%s is outdated; run make bench-publish", path)
+			t.Errorf("%s is outdated; run make results SUITE=publish", path)
 		}
 	}
 }

@@ -127,7 +127,7 @@ func (o *options) register(f *pflag.FlagSet) {
 	f.StringVar(&o.out, "out", "bench.jsonl", "result file, which is overwritten")
 	f.StringVar(&o.profileDir, "profile-dir", "", "directory for a CPU profile of pawl's first node in each cell; profiling slows pawl")
 	f.StringVar(&o.preset, "preset", "short",
-		"short; headline; one-node; throughput, production or steady: the rows of the manual; cloud: those of make bench-cloud; or full: all modes, with longer rounds")
+		"short; headline; one-node; throughput, production or steady: the rows of the manual; cloud: those of make bench SUITE=cloud; or full: all modes, with longer rounds")
 	f.StringSliceVar(&o.rowNames, "rows", []string{"*"}, "rows by name or pattern; a leading - excludes, as in '*,-*-r3'")
 	f.StringSliceVar(&o.modeNames, "modes", nil, "modes of the rows that write: synced, unsynced, defaults (default each row's own)")
 	f.StringSliceVar(&o.systemNames, "systems", nil, "pawl, baseline, kafka, null (default all that are available)")

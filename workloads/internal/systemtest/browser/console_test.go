@@ -28,7 +28,7 @@ func runScript(t *testing.T, name string, node *testcluster.Node) {
 	cmd.Stdout = t.Output()
 	cmd.Stderr = cmd.Stdout
 	if err := cmd.Run(); err != nil {
-		t.Errorf("%s.js: %v (it needs Node.js, Chromium and `make console-check`)", name, err)
+		t.Errorf("%s.js: %v (it needs Node.js, Chromium and `make check SUITE=console`)", name, err)
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 // It also prints the link's lag at half its rate, and the time to promote 1,000 partitions.
 func TestLinkSpeed(t *testing.T) {
 	if *benchLinkMB == 0 {
-		t.Skip("a benchmark: run make bench-interop SUITE=link")
+		t.Skip("a benchmark: run make bench SUITE=link")
 	}
 	addr, records := testcluster.FreeAddress(t), *benchLinkMB*benchRecordsPerMB
 	startKafka(t, productionJVM, []string{"PLAINTEXT://" + addr}, "offsets.topic.num.partitions=1", "auto.create.topics.enable=false", "log.index.size.max.bytes=1048576")

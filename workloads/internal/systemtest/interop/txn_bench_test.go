@@ -27,7 +27,7 @@ var benchTxnFlags = flag.String("bench-txn", "", "flags for pawl bench txn; Test
 // Apache Kafka node that also syncs every write. Each broker runs alone.
 func TestTransactionSpeed(t *testing.T) {
 	if *benchTxnFlags == "" {
-		t.Skip("a benchmark: run make bench-interop SUITE=txn")
+		t.Skip("a benchmark: run make bench SUITE=txn")
 	}
 	var pawl, kafka map[string]float64
 	t.Run("pawl", func(t *testing.T) {

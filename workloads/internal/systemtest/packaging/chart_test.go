@@ -15,7 +15,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "regenerate "+manifestPath)
 
-const manifestHeader = `# Generated from deploy/helm by make manifest.
+const manifestHeader = `# Generated from deploy/helm by make test-helm SUITE=manifest.
 # A three-node cluster without authentication, for Kubernetes 1.28 or later.
 # Set the image, then apply the file to any namespace. Clients use pawl:9092.
 # Unlike the chart, it prefers separate hosts but does not require them; see docs/operations/kubernetes.md.
@@ -30,7 +30,7 @@ func TestChartGeneratesManifest(t *testing.T) {
 		write(t, repository+"/"+manifestPath, manifestHeader+noise.ReplaceAllString(text, ""))
 	}
 	if !reflect.DeepEqual(parseManifest(t, text), loadManifest(t)) {
-		t.Errorf("%s differs from the chart; run make manifest", manifestPath)
+		t.Errorf("%s differs from the chart; run make test-helm SUITE=manifest", manifestPath)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 func TestAzure(t *testing.T) {
 	u, err := objstore.ParseURL(os.Getenv("TEST_AZURE_URL"))
 	if err != nil {
-		t.Fatalf("TEST_AZURE_URL: %v; run make test-azure", err)
+		t.Fatalf("TEST_AZURE_URL: %v; run make interop SUITE=azure", err)
 	}
 	tiered, backups, missing := u, u, u
 	tiered.Prefix, backups.Prefix, missing.Bucket = "tiered", "nightly", "absent"

@@ -31,7 +31,7 @@ var (
 func s3URL(t *testing.T) objstore.URL {
 	u, err := objstore.ParseURL(os.Getenv("TEST_S3_URL"))
 	if err != nil {
-		t.Fatalf("TEST_S3_URL: %v; run make test-s3", err)
+		t.Fatalf("TEST_S3_URL: %v; run make interop SUITE=s3", err)
 	}
 	u.Prefix = rand.Text()
 	return u
