@@ -3,7 +3,7 @@
 // Command neighbours measures how long one client waits while another stores much state or causes a burst of work.
 //
 // The client that is measured is the bystander, and the other is the neighbour. A row is one neighbour at one size, on a
-// new cluster. A chore is periodic or administrative work that visits the stored state. docs/reference/neighbours.md
+// new cluster. A chore is periodic or administrative work that visits the stored state. docs/reference/performance.md#careless-neighbours
 // describes the method.
 //
 //	neighbours --pawl bin/pawl --rows 'groups,join-*' --percent 10
