@@ -118,7 +118,7 @@ const (
 )
 
 // maxWaivedPercent is the highest percentage of runs that may skip (waive) their liveness checks, in a sweep
-// of at least minSeedsForCoverage seeds. sim/CHECKS.md gives the measured percentage.
+// of at least minSeedsForCoverage seeds.
 const maxWaivedPercent = 20
 
 // addEnabledFaults adds the faults that a run's configuration enables to the set.

@@ -12,7 +12,7 @@ type Link struct {
 	LoadMillis int64
 	// FaultKinds is the number of kinds of fault that each of the clusters draws.
 	FaultKinds int64
-	// Ending selects how the link ends, by its number in CHECKS.md. With 0 it is drawn.
+	// Ending selects how the link ends, by its number in sim/WORKLOADS.md. With 0 it is drawn.
 	Ending int64
 }
 

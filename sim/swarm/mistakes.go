@@ -6,7 +6,7 @@ import "github.com/pawlbroker/pawl/sim/kernel"
 type Mistakes struct {
 	// Count is the number of mistakes, each followed by a recovery. With 0 the run has no drill.
 	Count int64
-	// Kind selects a mistake by its number in CHECKS.md. With 0, each is drawn.
+	// Kind selects a mistake by its number in sim/WORKLOADS.md. With 0, each is drawn.
 	Kind int64
 }
 

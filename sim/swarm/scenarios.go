@@ -2,7 +2,7 @@ package swarm
 
 import "cmp"
 
-// Scenario selects the scripted scenarios of a run, which sim/CHECKS.md describes. Its text form is its name.
+// Scenario selects the scripted scenarios of a run, which sim/WORKLOADS.md describes. Its text form is its name.
 type Scenario int64
 
 // The values of Config.Scenario. Each after NoScenario selects one scenario and excludes the others.

@@ -22,7 +22,7 @@ type Search struct {
 	// in which the faults have ended.
 	SkipPercent int64
 	// Condition selects a lasting condition, such as slow disks or a paused leader, under which request
-	// latency is checked before the load begins. sim/CHECKS.md lists the values.
+	// latency is checked before the load begins. sim/WORKLOADS.md lists the values.
 	Condition int64
 	// ReconfigureMillis is the longest pause between two changes of dynamic settings.
 	ReconfigureMillis int64

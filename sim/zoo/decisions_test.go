@@ -10,7 +10,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/zoo"
 )
 
-// Each row of the table of a broker's decisions has a mutant that has been killed, and that only the row's check can kill.
+// Each rule for a broker's decisions names a mutant in CHECKS.md. Every mutant that a check names there has been killed,
+// and only that check can kill it.
 func TestEachDecisionOfABrokerHasAMutant(t *testing.T) {
 	baselines, err := zoo.LoadBaselines(".")
 	if err != nil {
@@ -20,19 +21,15 @@ func TestEachDecisionOfABrokerHasAMutant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## A broker's decisions\n")
-	section, _, _ = strings.Cut(section, "\n## ")
 	var listed []string
-	for line := range strings.Lines(section) {
-		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| Decision |") {
+	for line := range strings.Lines(string(page)) {
+		entry, isCheck := strings.CutPrefix(line, "- **")
+		link := mutantPattern.FindStringSubmatch(line)
+		if !isCheck || link == nil {
 			continue
 		}
-		check, link := strings.TrimSpace(strings.Split(line, "|")[2]), mutantPattern.FindStringSubmatch(line)
+		check, _, _ := strings.Cut(entry, "**")
 		listed = append(listed, check)
-		if link == nil {
-			t.Errorf("%q has no mutant", check)
-			continue
-		}
 		mutant, err := zoo.Parse(link[2], readLinked(t, "../../sim/"+link[2]))
 		switch {
 		case err != nil:
@@ -47,7 +44,7 @@ func TestEachDecisionOfABrokerHasAMutant(t *testing.T) {
 	}
 	for _, check := range replication.DecisionChecks() {
 		if !slices.Contains(listed, check) {
-			t.Errorf("the table lacks %q", check)
+			t.Errorf("%q names no mutant in checks.txt", check)
 		}
 	}
 }

@@ -58,10 +58,10 @@ func init() {
 	}
 }
 
-// parse reads lines of the form "KIND NAME".
+// parse reads lines of the form "KIND NAME". It skips comments, and the descriptions, which begin with a tab.
 func parse(text string) (all []Check) {
 	for line := range strings.Lines(text) {
-		if kind, name, ok := strings.Cut(line, " "); ok && kind != "#" {
+		if kind, name, ok := strings.Cut(line, " "); ok && kind != "#" && line[0] != '\t' {
 			all = append(all, Check{strings.TrimSpace(name), Kind(kind)})
 		}
 	}
@@ -85,13 +85,13 @@ func KindOf(name string) Kind {
 	return Promise
 }
 
-// SectionOf returns the heading in checks.txt under which a promise is listed, or "".
+// SectionOf returns the package in the heading of checks.txt under which a promise is listed, or "".
 func SectionOf(promise string) string {
 	before, _, found := strings.Cut(checksText, "\npromise  "+promise+"\n")
 	if !found {
 		return ""
 	}
-	section, _, _ := strings.Cut(before[strings.LastIndex(before, "\n# ")+len("\n# "):], "\n")
+	section, _, _ := strings.Cut(before[strings.LastIndex(before, "\n# ")+len("\n# "):], ":")
 	return section
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite assertions.txt")
+var rewrite = flag.Bool("rewrite", false, "rewrite assertions.txt and sim/CHECKS.md")
 
 // literals returns the sorted texts that the first group of any pattern matches in the Go source under some folders.
 func literals(t *testing.T, folders []string, patterns ...string) (found []string) {
@@ -46,7 +46,7 @@ func TestEveryCheckHasAKind(t *testing.T) {
 		`\b(?:[vV]iolate|fail)\w*\(\s*"([^"]+)",\s*[^)\s]`,           // a call that names its check
 		`\b(?:[cC]heck(?:[A-Z]\w*)?|\w+Check)(?: *:?= |: )"([^"]+)"`, // a constant or a field
 	)
-	used = append(used, literals(t, []string{"sim/internal/script/script.go"}, `(?m)^\t\{"([^"]+)", \w+\},$`)...)
+	used = append(used, literals(t, []string{"sim/internal/script/script.go"}, scriptPattern.String())...)
 	for _, name := range used {
 		if kinds[name] == "" {
 			t.Errorf("checks.txt lacks the check %q; add it as a promise or as part of the design", name)

@@ -11,44 +11,58 @@ import (
 )
 
 // Name identifies an exemption. Unless its comment says otherwise, an exemption lasts for the rest of the run.
+// go test ./sim/internal/checks -rewrite copies the comments to sim/CHECKS.md.
 type Name string
 
 const (
-	// AlteredFiles says that a node's files were rolled back, truncated, removed or changed while it was down, so it may
-	// find corruption, until its disks are replaced.
+	// AlteredFiles says that a node's files were rolled back, truncated, removed or changed while it was down. Until its
+	// disks are replaced, it may find corruption and need a restart, and topics that may lose records may need an
+	// unclean election.
 	AlteredFiles Name = "altered-files"
-	// ClockDrift says that a clock has left the drift bound of leases, so reads may be stale and timeouts wrong.
+	// ClockDrift says that a clock has left the drift bound of leases, so reads may be stale and timeouts wrong. It
+	// covers the cluster, because one node's clock times the sessions and leases of others.
 	ClockDrift Name = "clock-drift"
-	// CorruptFile says that a file was corrupted on a running machine. It ends when the disks are replaced.
+	// CorruptFile says that a replica's file, or one that a node's replicas share, was corrupted on a running machine.
+	// Until the disks are replaced, it permits reports of corruption, ISR shrinks and the repairs of altered files.
 	CorruptFile Name = "corrupt-file"
-	// CorruptHeader says that a batch's base offset or leader epoch may have changed. No CRC covers them.
+	// CorruptHeader says that the base offset or leader epoch of a partition's batch may have changed. No CRC covers
+	// them. A real consumer would accept such a batch and the simulated ones drop it, so a run in which one is served
+	// is not fully checked.
 	CorruptHeader Name = "corrupt-header"
-	// CorruptResponse says that a node may have served bytes that changed after it had verified them.
+	// CorruptResponse says that a node may have served bytes that changed after it had verified them, through a bit flip
+	// or pages that a failed sync has dropped. It permits wrong lookups, and invalid batches that the client's CRC
+	// check detects.
 	CorruptResponse Name = "corrupt-response"
-	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for as long as that has lasted. Like the
-	// other Delay exemptions, it is granted for one wait that has exceeded its bound.
+	// DelayCorruptFetch says that a follower has fetched corrupt batches, and pauses for 0.2 s plus as long as that has
+	// lasted, up to 1.2 s. Like the other exemptions of delays, it is granted for one wait that has exceeded its bound.
 	DelayCorruptFetch Name = "delay-corrupt-fetch"
 	// DelayStoreFault says that the object store has had a fault, after which nodes back off.
 	DelayStoreFault Name = "delay-store-fault"
-	// DelayStoreLimits says that reads of the object store wait for each other, because of a quota or a small cache.
+	// DelayStoreLimits says that reads of the object store wait for each other for up to 5 s, because of a quota or a
+	// small cache.
 	DelayStoreLimits Name = "delay-store-limits"
-	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or hidden a volume from a start.
+	// FailedDisk says that an injected fault has taken one of a node's data directories offline, or hidden a volume from
+	// a start. It justifies the restart that brings that back.
 	FailedDisk Name = "failed-disk"
 	// LastCopyLost says that simultaneous faults have destroyed every electable copy of a partition. The partition may
-	// stay unavailable, but must not serve anything wrong.
+	// stay unavailable, but must not serve anything wrong. In a scenario file, it also permits a documented loss to a
+	// damaged disk.
 	LastCopyLost Name = "last-copy-lost"
 	// LateReplica says that a partition elected a leader without a full comparison of logs, because an eligible replica
 	// stayed away for pawl.recovery.wait.ms. An operator may have to choose between the logs, but only if the replica has
-	// saved no high watermark, or if the partition may lose committed records.
+	// saved no high watermark, or if the partition may lose committed records. In a sequence or a power cut, the
+	// partition's situation must allow that repair too.
 	LateReplica Name = "late-replica"
 	// LowSpace says that a node has measured less free space than twice the disk reserve. The leaders of its partitions
 	// may then delete parts of segments, and uploaded segments early.
 	LowSpace Name = "low-space"
-	// ProducerExpiry says that a partition is old enough for producer ids to expire, on each replica by its own clock.
+	// ProducerExpiry says that a partition is old enough for producer ids to expire, on each replica by its own clock. It
+	// permits sequence errors, and replicas with different producer state.
 	ProducerExpiry Name = "producer-expiry"
 	// ReadError says that a read has failed, so the node may treat a log as corrupt, until its disks are replaced.
 	ReadError Name = "read-error"
-	// ReplacedDisk says that one of a node's disks was replaced with an empty one.
+	// ReplacedDisk says that one of a node's disks was replaced with an empty one. It justifies unclean elections, a
+	// recovery of the quorum, and a stop until then.
 	ReplacedDisk Name = "replaced-disk"
 	// TrashEviction says that a replica's disk was so full that its topic may leave the trash early.
 	TrashEviction Name = "trash-eviction"

@@ -1,5 +1,5 @@
 // Package schemas checks the history of the schema registry's clients against a sequential model, with Porcupine.
-// sim/CHECKS.md says which invariants follow from that.
+// The model shares no code with the registry, and decides compatibility by its own rules.
 package schemas
 
 import (
