@@ -6,5 +6,5 @@
 // Transient state, such as pending joins and session deadlines, is lost when the coordinator moves, and the members
 // rejoin.
 //
-// DESIGN.md lists the internal packages that this one assembles.
+// DESIGN.md describes the protocols, which are internal packages that this one assembles.
 package group
