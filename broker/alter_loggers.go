@@ -18,7 +18,7 @@ func isLogger(r kmsg.IncrementalAlterConfigsRequestResource) bool {
 // alterLoggers handles the BROKER_LOGGER resources of an IncrementalAlterConfigs request on this node,
 // and forwards the other resources to the controller. As in Kafka, a log level is not stored in the
 // metadata, so changing it needs no controller.
-func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
+func (rt *router) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest) {
 	withoutLoggers := *req
 	withoutLoggers.Resources = slices.DeleteFunc(slices.Clone(req.Resources), isLogger)
 	occurrences := map[string]int{}
@@ -39,7 +39,7 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 			err = fmt.Errorf("%w: the resource occurs %d times in the request",
 				metadata.ErrInvalidRequest, occurrences[resource.ResourceName])
 		default:
-			err = n.alterLogger(r, &resource, req.ValidateOnly)
+			err = rt.alterLogger(r, &resource, req.ValidateOnly)
 		}
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
 			ResourceType: resource.ResourceType,
@@ -49,29 +49,29 @@ func (n *Node) alterLoggers(r *Request, req *kmsg.IncrementalAlterConfigsRequest
 		})
 	}
 	if len(forwarded) == 0 {
-		n.reply(r.Caller, resp)
+		rt.node.Reply(r.Caller, resp)
 		return
 	}
 	r.Body = &withoutLoggers
-	n.forwardThen(r, func(forwardedResp kmsg.Response) {
+	rt.forwardThen(r, func(forwardedResp kmsg.Response) {
 		results := forwardedResp.(*kmsg.IncrementalAlterConfigsResponse).Resources
 		for i := range min(len(forwarded), len(results)) {
 			resp.Resources[forwarded[i]] = results[i]
 		}
-		n.reply(r.Caller, resp)
+		rt.node.Reply(r.Caller, resp)
 	})
 }
 
 // alterLogger validates one logger resource and, unless validateOnly is set, changes the node's log level.
-func (n *Node) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
-	level, err := n.metadataView(r).AlteredLogLevel(resource)
-	if err != nil || validateOnly || level == n.logLevel {
+func (rt *router) alterLogger(r *Request, resource *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
+	level, err := rt.metadataView(r).AlteredLogLevel(resource)
+	if err != nil || validateOnly || level == rt.logLevel {
 		return err
 	}
-	n.log(slog.LevelWarn, "log level changed", slog.String("from", n.logLevel), slog.String("to", level))
-	n.logLevel = level
-	if n.env.SetLogLevel != nil {
-		n.env.SetLogLevel(level)
+	rt.node.Log(slog.LevelWarn, "log level changed", slog.String("from", rt.logLevel), slog.String("to", level))
+	rt.logLevel = level
+	if rt.setLogLevel != nil {
+		rt.setLogLevel(level)
 	}
 	return nil
 }

@@ -18,9 +18,9 @@ func init() { registerHandler(handleAlterReplicaLogDirs) }
 // handleAlterReplicaLogDirs queues moves of replicas between the node's data directories
 // (KIP-113), and responds without waiting for them. DescribeLogDirs shows their progress.
 // If a partition occurs more than once, the last occurrence counts.
-func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDirsRequest) {
+func handleAlterReplicaLogDirs(rt *router, r *Request, req *kmsg.AlterReplicaLogDirsRequest) {
 	if straylogs.IsRequest(req) {
-		n.reply(r.Caller, n.purgeStrayLogs(req))
+		rt.node.Reply(r.Caller, rt.purgeStrayLogs(req))
 		return
 	}
 	type partition struct {
@@ -45,39 +45,39 @@ func handleAlterReplicaLogDirs(n *Node, r *Request, req *kmsg.AlterReplicaLogDir
 				}
 				result := &resp.Topics[topicIndex[t.Topic]]
 				result.Partitions = append(result.Partitions, kmsg.AlterReplicaLogDirsResponseTopicPartition{
-					Partition: index, ErrorCode: wire.Code(n.moveReplica(dir.Dir, t.Topic, index)),
+					Partition: index, ErrorCode: wire.Code(rt.moveReplica(dir.Dir, t.Topic, index)),
 				})
 			}
 		}
 	}
-	n.reply(r.Caller, resp)
+	rt.node.Reply(r.Caller, resp)
 }
 
 // moveReplica validates the move of a local replica to the directory at path, and queues it in the
 // partition table. If the node lacks the replica, the move fails, but the directory becomes its preferred one.
-func (n *Node) moveReplica(path, topic string, index int32) error {
-	to := slices.IndexFunc(n.dirs.All, func(d *logdir.Dir) bool { return d.Path == path && !d.MetadataOnly })
+func (rt *router) moveReplica(path, topic string, index int32) error {
+	to := slices.IndexFunc(rt.dirs.All, func(d *logdir.Dir) bool { return d.Path == path && !d.MetadataOnly })
 	if to < 0 {
 		return wire.ErrLogDirNotFound
 	}
-	target := n.dirs.All[to]
-	t, ok := n.Image().AnyTopic(topic)
+	target := rt.dirs.All[to]
+	t, ok := rt.node.Image().AnyTopic(topic)
 	if !ok {
 		target.Prefer(topic, index)
 		return metadata.ErrUnknownTopic
 	}
-	p, ok := n.Image().Partition(t.ID, index)
+	p, ok := rt.node.Image().Partition(t.ID, index)
 	switch {
 	case !ok:
 		target.Prefer(topic, index)
 		return metadata.ErrUnknownTopic
-	case !slices.Contains(p.Replicas, n.cfg.ID):
+	case !slices.Contains(p.Replicas, rt.node.ID):
 		target.Prefer(topic, index)
 		return metadata.ErrReplicaNotAvailable
-	case n.Image().Offline(n.cfg.ID, p):
+	case rt.node.Image().Offline(rt.node.ID, p):
 		return wire.ErrStorage
-	case target.Cordoned(n.Image(), n.cfg.ID) && !target.HasID(n.Image().AssignedDir(n.cfg.ID, t.ID, index)):
+	case target.Cordoned(rt.node.Image(), rt.node.ID) && !target.HasID(rt.node.Image().AssignedDir(rt.node.ID, t.ID, index)):
 		return metadata.ErrInvalidReplicaAssignment // a move to the replica's own directory is a cancellation
 	}
-	return n.partitionTable.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), n.moment(), &n.out)
+	return rt.node.Table.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), rt.node.Moment(), rt.node.Out)
 }

@@ -20,9 +20,9 @@ const tokenItems = 5
 
 // handleDescribeTokens lists the delegation tokens that one of req.Owners owns, has requested or may renew, or all if that
 // is null. It works in slices, on the tokens and ACLs as of the request's arrival. The client's connection adds the HMACs.
-func handleDescribeTokens(n *Node, r *Request, req *kmsg.DescribeDelegationTokenRequest) {
-	if err := delegation.CheckRequest(req, r.Principal, n.cfg.Broker); err != nil {
-		n.shared.Fail(r.ref(), err)
+func handleDescribeTokens(rt *router, r *Request, req *kmsg.DescribeDelegationTokenRequest) {
+	if err := delegation.CheckRequest(req, r.Principal, rt.cfg.Broker); err != nil {
+		rt.node.Fail(r.ref(), err)
 		return
 	}
 	wanted := map[string]bool{}
@@ -30,14 +30,14 @@ func handleDescribeTokens(n *Node, r *Request, req *kmsg.DescribeDelegationToken
 		wanted[o.PrincipalType+":"+o.PrincipalName] = true
 	}
 	isWanted := func(principal string) bool { return req.Owners == nil || wanted[principal] }
-	removeDenied := n.admission.ACLs.TakeListFilter(r.Caller)
-	tokens := slices.Collect(n.Image().DelegationTokens())
+	removeDenied := rt.admission.ACLs.TakeListFilter(r.Caller)
+	tokens := slices.Collect(rt.node.Image().DelegationTokens())
 	resp := &kmsg.DescribeDelegationTokenResponse{Version: req.Version}
 
 	var nextSlice func(partition.Moment, *partition.Out)
 	nextSlice = func(partition.Moment, *partition.Out) {
 		var part kmsg.DescribeDelegationTokenResponse
-		count := min(len(tokens), 1+cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems)/tokenItems)
+		count := min(len(tokens), 1+cmp.Or(rt.cfg.SliceItems, component.DefaultSliceItems)/tokenItems)
 		for _, t := range tokens[:count] {
 			if isWanted(t.Owner) || isWanted(t.Requester) || slices.ContainsFunc(t.Renewers, isWanted) {
 				part.TokenDetails = append(part.TokenDetails, describeToken(t))
@@ -46,12 +46,12 @@ func handleDescribeTokens(n *Node, r *Request, req *kmsg.DescribeDelegationToken
 		removeDenied(&part)
 		resp.TokenDetails = append(resp.TokenDetails, part.TokenDetails...)
 		if tokens = tokens[count:]; len(tokens) > 0 {
-			n.tasks.Continue(n.moment(), nextSlice)
+			rt.tasks.Continue(rt.node.Moment(), nextSlice)
 		} else {
-			n.reply(r.Caller, resp)
+			rt.node.Reply(r.Caller, resp)
 		}
 	}
-	nextSlice(n.moment(), &n.out)
+	nextSlice(rt.node.Moment(), rt.node.Out)
 }
 
 func describeToken(t *metadata.DelegationToken) kmsg.DescribeDelegationTokenResponseTokenDetail {

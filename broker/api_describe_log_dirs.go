@@ -14,23 +14,23 @@ func init() { registerHandler(handleDescribeLogDirs) }
 // handleDescribeLogDirs has the partition table describe the data directories, and tells it whether the
 // broker is cordoned (closed to new replicas). A DescribeLogDirs request with pawl's health tag asks for
 // the cluster's health instead, and gets the monitor's status. Other tags address the link engine or list the clients.
-func handleDescribeLogDirs(n *Node, r *Request, req *kmsg.DescribeLogDirsRequest) {
-	if n.monitor != nil && health.IsRequest(r.Body) {
-		n.reply(r.Caller, n.monitor.Describe(n.monitorInput()).Response(r.Body))
+func handleDescribeLogDirs(rt *router, r *Request, req *kmsg.DescribeLogDirsRequest) {
+	if m := rt.monitoring; m.monitor != nil && health.IsRequest(r.Body) {
+		rt.node.Reply(r.Caller, m.monitor.Describe(m.input()).Response(r.Body))
 		return
 	}
 	if resp := clientlist.Grant(req); resp != nil {
-		n.reply(r.Caller, resp)
+		rt.node.Reply(r.Caller, resp)
 		return
 	}
 	if call, err := linkwire.CallOf(&req.UnknownTags); err != nil {
-		n.shared.Fail(r.ref(), err)
+		rt.node.Fail(r.ref(), err)
 		return
 	} else if call != nil {
-		n.handleLinkCall(r, *call)
+		rt.handleLinkCall(r, *call)
 		return
 	}
 	// The table has the measurements of disk space; -1 means unknown.
-	dir := partition.LogDir{Path: n.cfg.DataDir, Total: -1, Usable: -1, Cordoned: n.Image().Cordoned(n.cfg.ID)}
-	n.partitionTable.DescribeLogDirs(r.Caller, &r.Request, dir, &n.out)
+	dir := partition.LogDir{Path: rt.cfg.DataDir, Total: -1, Usable: -1, Cordoned: rt.node.Image().Cordoned(rt.node.ID)}
+	rt.node.Table.DescribeLogDirs(r.Caller, &r.Request, dir, rt.node.Out)
 }

@@ -3,7 +3,6 @@ package broker
 // This file samples the groups, of which a node may have too many to visit in one step.
 
 import (
-	"cmp"
 	"math"
 
 	"github.com/pawlbroker/pawl/broker/clock"
@@ -17,37 +16,37 @@ import (
 const groupDetails = telemetry.WithGroups | telemetry.WithActiveGroups
 
 // newCensus returns the census that detail asks for, or nil.
-func (n *Node) newCensus(detail telemetry.Detail) *census.Census {
+func (in *inspector) newCensus(detail telemetry.Detail) *census.Census {
 	groups, sharePartitions := math.MaxInt, math.MaxInt
-	switch config := n.cluster.brokerConfig; {
+	switch config := in.node.Config; {
 	case detail&groupDetails == 0:
 		return nil
 	case detail&telemetry.WithGroups == 0:
 		groups, sharePartitions = int(config.Int("pawl.metrics.max.groups")), int(config.Int("pawl.metrics.max.offsets"))
 	}
-	return n.censusWithin(census.Limits{Groups: groups, EmptyGroups: groups, Offsets: math.MaxInt, SharePartitions: sharePartitions})
+	return in.censusWithin(census.Limits{Groups: groups, EmptyGroups: groups, Offsets: math.MaxInt, SharePartitions: sharePartitions})
 }
 
-func (n *Node) censusWithin(limits census.Limits) *census.Census {
-	return census.New(n.groups.Runtime, n.shares.Coordinator.Runtime, limits, n.env.Clock.Wall())
+func (in *inspector) censusWithin(limits census.Limits) *census.Census {
+	return census.New(in.groups.Runtime, in.shares.Coordinator.Runtime, limits, in.node.Wall())
 }
 
 // SampleInSlices is Sample for a host that must not pause the node. The host calls the result until it reports true, and
 // lets the node handle events in between. The groups are then slightly older than the rest of the sample.
-func (n *Node) SampleInSlices(detail telemetry.Detail) func() (s telemetry.Sample, done bool) {
-	c := n.newCensus(detail)
+func (in *inspector) SampleInSlices(detail telemetry.Detail) func() (s telemetry.Sample, done bool) {
+	c := in.newCensus(detail)
 	var groups telemetry.Sample
 	var read func(metadata.Image, *component.Budget) bool
 	return func() (telemetry.Sample, bool) {
 		var budget component.Budget
-		budget.Reset(cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems))
+		budget.Reset(in.sliceItems)
 		if c != nil && read == nil && c.Count(&budget) {
 			read = c.Read(&groups)
 		}
-		if c != nil && (read == nil || !read(n.Image(), &budget)) {
+		if c != nil && (read == nil || !read(in.node.Image(), &budget)) {
 			return telemetry.Sample{}, false
 		}
-		s := n.Sample(detail &^ groupDetails)
+		s := in.Sample(detail &^ groupDetails)
 		s.Groups, s.ShareGroups, s.GroupCounts = groups.Groups, groups.ShareGroups, groups.GroupCounts
 		return s, true
 	}
@@ -68,24 +67,24 @@ func (m *monitorCensus) nextWake() clock.Instant {
 }
 
 // advanceCensus runs the next slice of the monitor's census if that is due.
-func (n *Node) advanceCensus(isTick bool) {
-	m, at := &n.census, n.moment()
-	if isTick && m.running == nil {
-		m.running, m.nextSlice = n.censusWithin(monitor.GroupLimits(n.Image())), at.Now
+func (m *monitoring) advanceCensus(isTick bool) {
+	c, at := &m.census, m.node.Moment()
+	if isTick && c.running == nil {
+		c.running, c.nextSlice = m.inspector.censusWithin(monitor.GroupLimits(m.node.Image())), at.Now
 	}
-	if at.Now < m.nextWake() {
+	if at.Now < c.nextWake() {
 		return
 	}
-	m.nextSlice = at.NextSlice()
-	if m.running.Count(at.Budget) {
-		m.running, m.complete = nil, m.running
+	c.nextSlice = at.NextSlice()
+	if c.running.Count(at.Budget) {
+		c.running, c.complete = nil, c.running
 	}
 }
 
-// sampleForMonitor implements monitor.Input.Sample.
-func (n *Node) sampleForMonitor(detail telemetry.Detail) telemetry.Sample {
-	s := n.Sample(detail &^ groupDetails)
-	if c := n.census.complete; c != nil && detail&groupDetails != 0 {
+// sample implements monitor.Input.Sample.
+func (m *monitoring) sample(detail telemetry.Detail) telemetry.Sample {
+	s := m.inspector.Sample(detail &^ groupDetails)
+	if c := m.census.complete; c != nil && detail&groupDetails != 0 {
 		c.Read(&s)(s.Image, nil)
 	}
 	return s

@@ -1,18 +1,33 @@
 package broker
 
 import (
+	"math/rand/v2"
+
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/fetcher"
 	"github.com/pawlbroker/pawl/broker/forward"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// cluster holds the components that deal with other nodes, and their pending output.
+// cluster runs the components that deal with other nodes. It holds their pending output, and carries it out.
 type cluster struct {
+	node   *wiring.Node
+	cfg    *Config
+	life   *lifecycle
+	dirs   *logdir.Set
+	meters *meters
+	peers  Peers                                                                  // Env.Peers
+	call   func(from componentID, to metadata.NodeID, seq uint64, r wire.Request) // wiring.Node.Call for each component
+	events clusterEvents
+
 	controller *office.Office     // nil until the node has recovered its data directories
 	membership *membership.Member // registers this broker and sends its heartbeats
 	forwarder  *forward.Table     // sends requests to the active controller
@@ -29,24 +44,24 @@ type cluster struct {
 	handover          handover
 
 	authorizerChecked bool // checkAuthorizer has made its final decision
-	partitionsOpen    bool // the local replicas are open, and each metadata change is applied to them
 	// joinRecords is nil unless the node is giving up its metadata quorum to join a recovered one. It then
 	// holds the records that are being written in place of the metadata log.
 	joinRecords [][]byte
-
-	brokerConfig metadata.BrokerConfig // this broker's static configuration with the dynamic settings applied
-
-	// cachedConfig is the configuration of cachedTopicSource, which is immutable. One entry suffices, because the
-	// partitions of a topic are assigned together, and topics with similar names are usually configured alike.
-	cachedTopicSource *metadata.Topic
-	cachedConfig      metadata.TopicConfig
-	topicDefaults     topicDefaults // as last applied to all topics
 }
 
-func (c *cluster) init(cfg Config, env Env) {
-	c.membership = membership.New(cfg.membershipConfig(env.Rand))
+// clusterEvents pass on what concerns the node's other components.
+type clusterEvents struct {
+	committed func([]metadata.Delta) // the image or the active controller has changed
+	joined    func()                 // the image contains a new registration of this process
+	leased    func(until clock.Instant)
+	released  func() // the node has entered the stopping phase
+}
+
+func (c *cluster) init(rng *rand.Rand) {
+	cfg := c.cfg
+	c.membership = membership.New(cfg.membershipConfig(rng))
 	// The first reading is trusted. Take it before recovery, which may be long, so that a jump meanwhile is detected.
-	c.membership.ObserveWall(env.Clock.Wall(), env.Clock.Now(), &c.membershipOut)
+	c.membership.ObserveWall(c.node.Wall(), c.node.Now(), &c.membershipOut)
 	c.forwarder = forward.New(forward.DefaultConfig())
 	c.fetcher = fetcher.New(cfg.fetcherConfig())
 	c.knownPeers.Self = wire.Peer{ID: cfg.ID, Host: cfg.PeerHost, Port: cfg.PeerPort}
@@ -61,12 +76,28 @@ func (c *cluster) image() metadata.Image {
 	return c.controller.Log().Image()
 }
 
-// ClusterTime returns the wall time that retention and other expiry use. It reports false while the node
-// cannot trust its wall clock, in which case nothing may expire.
-func (n *Node) ClusterTime() (record.Timestamp, bool) {
-	return n.cluster.membership.ClusterTime(n.env.Clock.Now())
+// leader returns the active controller that the node knows of, or metadata.NoNode.
+func (c *cluster) leader() metadata.NodeID {
+	if c.controller == nil {
+		return metadata.NoNode
+	}
+	return c.controller.Log().Leader()
 }
 
-// DirectoryID identifies the node's data directory in the metadata quorum (KIP-853). The
-// node must have finished its recovery.
-func (n *Node) DirectoryID() [16]byte { return n.cluster.controller.Directory() }
+// quorum returns the node's member of the metadata quorum, or nil during recovery.
+func (c *cluster) quorum() *quorum.Quorum {
+	if c.controller == nil {
+		return nil
+	}
+	return c.controller.Log().Quorum()
+}
+
+func (c *cluster) disputed() error {
+	if c.controller == nil {
+		return nil
+	}
+	return c.controller.Disputed()
+}
+
+// time returns the cluster time; see ClusterTime.
+func (c *cluster) time() (record.Timestamp, bool) { return c.membership.ClusterTime(c.node.Now()) }

@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
@@ -50,49 +53,74 @@ var timerKinds = [numComponents]string{
 // coordinators' jobs and calls, so changing it changes every trace.
 func (n *Node) initComponents() {
 	c, hooks := &n.cluster, &n.components
-	c.brokerConfig = n.cfg.Broker
+	n.applier = metadataApplier{
+		node: &n.shared, dirs: n.dirs, listing: &n.router.listing, peerMeter: &n.meters.peers,
+		staticConfig: n.cfg.Broker, brokerConfig: n.cfg.Broker,
+	}
 	n.shared = wiring.Node{
-		ID: n.cfg.ID, Config: &c.brokerConfig, Table: n.partitionTable, Out: &n.out,
-		Now: n.env.Clock.Now, Moment: n.moment, Image: c.image, Submit: n.env.Disk.Submit, CallController: n.callController,
+		ID: n.cfg.ID, Config: &n.applier.brokerConfig, Table: n.partitionTable, Out: &n.out,
+		Now: n.env.Clock.Now, Wall: n.env.Clock.Wall, Moment: n.moment, Image: c.image,
+		Submit: n.env.Disk.Submit, SendOneWay: n.sendOneWay, CallController: c.callController,
 		Handlers:    new(api.Registry[func(wiring.Request)]),
 		BrokerEpoch: func() metadata.BrokerEpoch { return c.membership.Epoch() },
-		Retry:       func(r wiring.Request) { n.handleRequest(&Request{Caller: r.Caller, Request: *r.Request}) },
+		Retry:       func(r wiring.Request) { n.router.handleRequest(&Request{Caller: r.Caller, Request: *r.Request}) },
 	}
 	n.admission = admission.New(&n.shared, admission.Config{
-		Started: func() bool { return n.phase >= serving },
+		Started: func() bool { return n.life.phase >= serving },
 		Leading: func() bool { return c.controller.Log().Leading() },
 		Log:     func(level slog.Level, text string, attrs ...slog.Attr) { n.env.Log.Log(level, text, attrs...) },
 	})
 	n.tiering, hooks[tieringID] = tiernode.New(n.viewFor(tieringID), tiernode.Config{
 		ClusterID: n.cfg.ClusterID, Rand: n.env.Rand, Objects: n.env.Objects, TransferBytes: n.cfg.TransferBytes,
-		Active:       func() bool { return n.phase >= serving && n.phase < closing },
-		IsController: func() bool { return c.partitionsOpen && n.Leader() == n.cfg.ID },
+		Active:       func() bool { return n.life.phase >= serving && n.life.phase < closing },
+		IsController: func() bool { return n.life.partitionsOpen && c.leader() == n.cfg.ID },
 		SetNoStore:   func(noStore bool) { c.membership.SetNoStore(noStore) },
 	})
 
-	c.init(n.cfg, n.env)
-	hooks[replicationID] = n.replicationHooks()
-	hooks[controllerID] = n.controllerHooks()
-	hooks[membershipID] = n.membershipHooks()
-	hooks[forwarderID] = n.forwarderHooks()
-	hooks[fetcherID] = n.fetcherHooks()
-	hooks[relayID] = n.relayHooks()
+	*c = cluster{
+		node: &n.shared, cfg: &n.cfg, life: &n.life, dirs: n.dirs, meters: n.meters, peers: n.env.Peers, call: n.call,
+		events: clusterEvents{committed: n.applyDeltas, joined: n.handleJoined, leased: n.setLease, released: n.drain},
+	}
+	c.init(n.env.Rand)
+	hooks[replicationID] = c.replicationHooks()
+	hooks[controllerID] = c.controllerHooks()
+	hooks[membershipID] = c.membershipHooks()
+	hooks[forwarderID] = c.forwarderHooks()
+	hooks[fetcherID] = c.fetcherHooks()
+	n.relay, hooks[relayID] = newRelay(n.viewFor(relayID), c.leader)
 
 	n.coordinators, hooks[coordinatorsID] = hosting.New(n.viewFor(coordinatorsID))
 	n.coordinators.TakeListFilter = n.admission.ACLs.TakeListFilter
-	n.groups = groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
-	n.transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
-		Coordinators: n.coordinators, Groups: n.groups, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),
-		Stopping: func() bool { return n.phase >= stopping },
+	groups := groupnode.New(&n.shared, n.coordinators, &n.admission.ACLs, n.env.Rand)
+	var transactions *txnnode.Component
+	transactions, hooks[transactionsID] = txnnode.New(n.viewFor(transactionsID), txnnode.Config{
+		Coordinators: n.coordinators, Groups: groups, MaxEpoch: n.cfg.MaxProducerEpoch, CopiedAt: record.Timestamp(n.cfg.CopiedAtMillis),
+		Stopping: func() bool { return n.life.phase >= stopping },
 	})
 	n.shares, hooks[sharesID] = sharenode.New(n.viewFor(sharesID), n.coordinators, &n.admission.ACLs, n.cfg.Partition.FetchMaxBytes)
-	n.schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators,
+	var schemas *schemanode.Router
+	schemas, hooks[schemaRouterID] = schemanode.NewRouter(n.viewFor(schemaRouterID), n.coordinators,
 		&n.admission.Auditor, record.Timestamp(max(n.cfg.CopiedAtMillis, n.cfg.RecreatedAtMillis)))
 	hooks[schemaLookupsID] = schemanode.Lookups(n.viewFor(schemaLookupsID))
 	for _, h := range hooks {
 		if h.HasWork != nil {
 			n.workChecks = append(n.workChecks, h.HasWork)
 		}
+	}
+
+	n.inspector = inspector{
+		node: &n.shared, life: &n.life, cluster: c, dirs: n.dirs, meters: n.meters, admission: n.admission,
+		groups: groups, transactions: transactions, shares: n.shares, components: hooks[:],
+		sliceItems: cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems),
+	}
+	n.monitoring = monitoring{
+		node: &n.shared, life: &n.life, cluster: c, inspector: &n.inspector, onOutput: n.env.Monitored, startedAt: n.meters.startedAt,
+	}
+	n.router = router{
+		node: &n.shared, cfg: &n.cfg, life: &n.life, admission: n.admission,
+		cluster: c, relay: n.relay, monitoring: &n.monitoring, dirs: n.dirs, coordinators: n.coordinators, schemas: schemas,
+		shares: n.shares.Manager, setLogLevel: n.env.SetLogLevel, startLinkCall: n.env.LinkCall,
+		listing: newFencedListing(n.cfg.ID), exitedUntil: map[metadata.NodeID]clock.Instant{}, logLevel: n.cfg.Broker.Text("pawl.log.level"),
 	}
 }
 
@@ -120,7 +148,7 @@ func (n *Node) flushComponents() (busy bool) {
 			busy = true
 		}
 		// A flush may end the node's life cycle, after which no component may run.
-		if n.phase >= closing {
+		if n.life.phase >= closing {
 			return true
 		}
 	}
@@ -139,12 +167,12 @@ func (n *Node) call(from componentID, to metadata.NodeID, seq uint64, r wire.Req
 		r.Peer = n.cfg.ID
 		// An automatic topic creation carries the identity of the client that caused it in tagged fields.
 		r.SetContext(wire.AttachedContext(r.Body)) // no effect on a forwarded request
-		n.handleRequest(&Request{Caller: Caller{Conn: localConn, Seq: id}, Request: r})
+		n.router.handleRequest(&Request{Caller: Caller{Conn: localConn, Seq: id}, Request: r})
 	case n.env.Peers == nil:
 		n.handlePeerReply(PeerReply{From: to, Call: CallID(id), Err: wire.ErrPeerGone})
 	default:
 		if from != relayID {
-			to, r.Body = n.nextHop(to, r.Body)
+			to, r.Body = n.relay.nextHop(to, r.Body)
 		}
 		n.env.Peers.Call(to, CallID(id), r.Body)
 	}
@@ -167,7 +195,7 @@ func (n *Node) handleLocalReply(r wire.Reply) {
 	n.handlePeerReply(reply)
 }
 
-// sendOneWay sends a one-way request to another node. A request to this node is dropped.
+// sendOneWay implements wiring.Node.SendOneWay.
 func (n *Node) sendOneWay(to metadata.NodeID, req kmsg.Request) {
 	if n.env.Peers != nil && to != n.cfg.ID {
 		// No response will arrive, so the call id is unused.

@@ -52,7 +52,7 @@ func (n *Node) jobDone(res *job.Result) {
 		// If the error reports corruption, add how the operator can recover from it.
 		err := adviseMetadataLoss(adviseSalvage(*res, n.pathsToSalvage(d, res.Err)))
 		n.failDir(d, fmt.Errorf("%v: %w", res.Job, err))
-		if n.phase == stopped {
+		if n.life.phase == stopped {
 			return
 		}
 	}
@@ -64,7 +64,7 @@ func (n *Node) jobDone(res *job.Result) {
 			n.finishRecovery()
 		}
 	case job.Load:
-		if n.phase < closing { // a shard that became active now could not write its records
+		if n.life.phase < closing { // a shard that became active now could not write its records
 			n.coordinators.LoadDone(*res)
 		}
 	case job.ListBatches, job.CopyRecords:
@@ -73,15 +73,15 @@ func (n *Node) jobDone(res *job.Result) {
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
 		// with which the node gives up its quorum to join a recovered one. After that write the node stops
 		// for a restart.
-		if !n.stopIfQuorumLeft(j, res.Err) {
-			n.quorumSaved(res.Err)
+		if !n.cluster.stopIfQuorumLeft(j, res.Err) {
+			n.cluster.quorumSaved(res.Err)
 		}
 	case job.Close:
 		if res.Err != nil && d.Online() {
-			n.log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal", d.LogAttr())
+			n.shared.Log(slog.LevelWarn, "no space for the clean-shutdown marker; the next start replays the journal", d.LogAttr())
 		}
 		if allDone := n.markDirDone(res.Dir); allDone {
-			n.stop(nil)
+			n.life.stop(nil)
 		}
 	case job.Space:
 		n.spaceMeasured(d, *res)
@@ -96,15 +96,15 @@ func (n *Node) spaceMeasured(d *logdir.Dir, res job.Result) {
 	// succeed on the open files, and are lost.
 	if errors.Is(res.Err, fs.ErrNotExist) && d.Online() {
 		n.failDir(d, res.Err)
-		if n.phase == stopped {
+		if n.life.phase == stopped {
 			return
 		}
 	}
 	// New replicas may be waiting for a directory's first measurement.
 	isFirst := d.Online() && !d.Space.HasMeasurement()
 	n.partitionTable.Done(res, n.moment(), &n.out)
-	if isFirst && n.phase < closing {
-		n.assignWaiting()
+	if isFirst && n.life.phase < closing {
+		n.applier.assignWaiting()
 	}
 	n.cluster.membership.SetTrashToEvict(n.partitionTable.TrashToEvict(d.Index, n.env.Clock.Now()))
 	// Tell the membership, which reports it to the controller, whether all directories are full.
@@ -122,12 +122,12 @@ func (n *Node) markDirDone(dir job.Dir) bool {
 // metadata log (index 0), or was the last one for replicas.
 func (n *Node) failDir(d *logdir.Dir, err error) {
 	if d.Index == 0 {
-		n.stop(fmt.Errorf("disk: %w", err))
+		n.life.stop(fmt.Errorf("disk: %w", err))
 		return
 	}
 	d.Fail(err)
 	if len(slices.Collect(n.dirs.AcceptingReplicas)) == 0 {
-		n.stop(fmt.Errorf("disk: all of log.dirs are offline; %s: %w", d.Path, err))
+		n.life.stop(fmt.Errorf("disk: all of log.dirs are offline; %s: %w", d.Path, err))
 		return
 	}
 	assert.Reached("broker: data directory taken offline")
@@ -136,10 +136,10 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 	for _, id := range n.partitionTable.CloseDir(d.Index, n.moment(), &n.out) {
 		n.dirs.ReplicaClosed(id)
 	}
-	n.log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
+	n.shared.Log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
 		d.LogAttr(), slog.String("err", err.Error()))
-	if n.phase < closing {
-		n.assignWaiting()
+	if n.life.phase < closing {
+		n.applier.assignWaiting()
 	}
 }
 
@@ -153,6 +153,3 @@ func (n *Node) beginCheckpoints() {
 		}
 	}
 }
-
-// diskStalled reports whether writes to some directory have stopped completing.
-func (n *Node) diskStalled() bool { return slices.ContainsFunc(n.dirs.All, (*logdir.Dir).Stalled) }

@@ -25,16 +25,16 @@ type handover struct {
 }
 
 // reviewHandover reports whether the broker should try to get fenced.
-func (n *Node) reviewHandover(now clock.Instant) bool {
-	h := &n.cluster.handover
-	if term := n.Quorum().Leader().Term; term != h.term {
+func (c *cluster) reviewHandover(now clock.Instant) bool {
+	h := &c.handover
+	if term := c.quorum().Leader().Term; term != h.term {
 		h.term, h.termSince = term, now
 	} else if now.Sub(h.termSince) >= stableTermAfter {
 		h.stableTerm = term
 	}
-	if n.partitionTable.Unreachable() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
-		n.partitionTable.AbandonHandover()
+	if c.node.Table.Unreachable() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
+		c.node.Table.AbandonHandover()
 		h.stableTerm = h.term
 	}
-	return n.partitionTable.Unreachable()
+	return c.node.Table.Unreachable()
 }

@@ -4,9 +4,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/sharestate"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/internal/share"
+	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/quorum"
@@ -14,60 +20,71 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
+// inspector reads a node's state for its host, its monitor and checkers. It changes nothing. Node embeds it, so that its
+// exported methods are those of a Node.
+type inspector struct {
+	node         *wiring.Node
+	life         *lifecycle
+	cluster      *cluster
+	dirs         *logdir.Set
+	meters       *meters
+	admission    *admission.Pipeline
+	groups       *hosting.Coordinator
+	transactions *txnnode.Component
+	shares       *sharenode.Component
+	components   []wiring.Hooks // for Hooks.Sample
+	sliceItems   int            // limits the work in one slice of SampleInSlices
+}
+
 // Ready reports whether the node is in the serving phase. phaseName is the name of its current
 // phase.
-func (n *Node) Ready() (phaseName string, ok bool) { return n.phase.String(), n.phase == serving }
+func (in *inspector) Ready() (phaseName string, ok bool) {
+	return in.life.phase.String(), in.life.phase == serving
+}
 
 // Leased reports whether the node holds a valid lease. If so, the controller cannot have
 // fenced it and elected other leaders, so it may serve consumers.
-func (n *Node) Leased() bool { return n.cluster.membership.HasLease(n.env.Clock.Now()) }
+func (in *inspector) Leased() bool { return in.cluster.membership.HasLease(in.node.Now()) }
 
 // Connected reports whether the active controller has recently confirmed the node's metadata. This is weaker
 // than Leased: over a slow link, a lease can expire before the response that grants it arrives.
-func (n *Node) Connected() bool { return n.partitionTable.MetadataRecent(n.env.Clock.Now()) }
+func (in *inspector) Connected() bool { return in.node.Table.MetadataRecent(in.node.Now()) }
 
 // Disputed returns a non-nil error while the node acknowledges no writes, because the voters have returned with empty
 // data directories and another node has the former metadata.
-func (n *Node) Disputed() error {
-	if n.cluster.controller == nil {
-		return nil
-	}
-	return n.cluster.controller.Disputed()
-}
+func (in *inspector) Disputed() error { return in.cluster.disputed() }
 
 // Leader returns the active controller that the node knows of, or metadata.NoNode.
-func (n *Node) Leader() metadata.NodeID {
-	if n.cluster.controller == nil {
-		return metadata.NoNode
-	}
-	return n.cluster.controller.Log().Leader()
-}
+func (in *inspector) Leader() metadata.NodeID { return in.cluster.leader() }
+
+// ClusterTime returns the wall time that retention and other expiry use. It reports false while the node
+// cannot trust its wall clock, in which case nothing may expire.
+func (in *inspector) ClusterTime() (record.Timestamp, bool) { return in.cluster.time() }
+
+// DirectoryID identifies the node's data directory in the metadata quorum (KIP-853). The
+// node must have finished its recovery.
+func (in *inspector) DirectoryID() [16]byte { return in.cluster.controller.Directory() }
 
 // Stats returns the counters of the node's partitions.
-func (n *Node) Stats() partition.Stats { return n.partitionTable.Stats }
+func (in *inspector) Stats() partition.Stats { return in.node.Table.Stats }
 
 // Image returns the committed metadata that the node has applied.
-func (n *Node) Image() metadata.Image { return n.cluster.image() }
+func (in *inspector) Image() metadata.Image { return in.node.Image() }
 
 // Quorum returns the node's member of the metadata quorum, or nil during recovery. It is for
 // checkers, which must not modify it.
-func (n *Node) Quorum() *quorum.Quorum {
-	if n.cluster.controller == nil {
-		return nil
-	}
-	return n.cluster.controller.Log().Quorum()
-}
+func (in *inspector) Quorum() *quorum.Quorum { return in.cluster.quorum() }
 
 // GroupShards yields the active shards of the group coordinator in partition order. It is for checkers, which must not
 // modify them. After a step of the node, all of a shard's records have been appended to its log.
-func (n *Node) GroupShards(yield func(storage.LogID, record.LeaderEpoch, *group.Shard)) {
-	for s := range n.groups.Runtime.ActiveShards() {
+func (in *inspector) GroupShards(yield func(storage.LogID, record.LeaderEpoch, *group.Shard)) {
+	for s := range in.groups.Runtime.ActiveShards() {
 		yield(s.Log, s.Epoch, group.ShardOf(s.Shard))
 	}
 }
 
 // Table returns the node's partitions. It is for checkers, which must not modify it.
-func (n *Node) Table() *partition.Table { return n.partitionTable }
+func (in *inspector) Table() *partition.Table { return in.node.Table }
 
 // ThrottleStats counts the responses that one kind of quota has throttled.
 type ThrottleStats struct {
@@ -84,8 +101,8 @@ type AccessStats struct {
 }
 
 // AccessStats returns the counters.
-func (n *Node) AccessStats() AccessStats {
-	denied, throttled := n.admission.Stats()
+func (in *inspector) AccessStats() AccessStats {
+	denied, throttled := in.admission.Stats()
 	stats := AccessStats{Denied: denied}
 	for _, t := range throttled {
 		stats.Throttled = append(stats.Throttled, ThrottleStats(t))
@@ -97,12 +114,14 @@ func (n *Node) AccessStats() AccessStats {
 type TransactionStats transaction.Stats
 
 // TransactionStats returns the counters since the node started.
-func (n *Node) TransactionStats() TransactionStats { return TransactionStats(n.transactions.Stats()) }
+func (in *inspector) TransactionStats() TransactionStats {
+	return TransactionStats(in.transactions.Stats())
+}
 
 // Transactions describes the transactional ids that this node coordinates, including
 // changes that have not committed. It is for checkers.
-func (n *Node) Transactions() []kmsg.DescribeTransactionsResponseTransactionState {
-	return n.transactions.Describe()
+func (in *inspector) Transactions() []kmsg.DescribeTransactionsResponseTransactionState {
+	return in.transactions.Describe()
 }
 
 // ShareStore holds the state of the share partitions in one partition of __share_group_state. It is for
@@ -111,12 +130,12 @@ type ShareStore = sharestate.Store
 
 // ShareStores yields the active shards of this node's share coordinator, in partition order. They include
 // records that have not committed. It is for checkers, which must not modify them.
-func (n *Node) ShareStores(yield func(storage.LogID, record.LeaderEpoch, *ShareStore)) {
-	n.shares.Stores(yield)
+func (in *inspector) ShareStores(yield func(storage.LogID, record.LeaderEpoch, *ShareStore)) {
+	in.shares.Stores(yield)
 }
 
 // ShareSample is a summary of the share partitions that a node leads and has loaded.
 type ShareSample = share.Sample
 
 // ShareSample summarizes the share partitions that this node leads and has loaded. It changes nothing.
-func (n *Node) ShareSample() ShareSample { return n.shares.Manager.Sample(n.env.Clock.Now()) }
+func (in *inspector) ShareSample() ShareSample { return in.shares.Manager.Sample(in.node.Now()) }

@@ -19,8 +19,8 @@ func (n *Node) discountStall(now clock.Instant) {
 		d.DiscountStall(now.Sub(due))
 	}
 	n.meters.disk.DiscountStall(now.Sub(due), now)
-	if n.monitor != nil {
-		n.monitor.DiscountStall()
+	if m := n.monitoring.monitor; m != nil {
+		m.DiscountStall()
 	}
 }
 

@@ -8,98 +8,88 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-func (n *Node) membershipHooks() wiring.Hooks {
-	c := &n.cluster
+func (c *cluster) membershipHooks() wiring.Hooks {
 	return wiring.Hooks{
 		NextWake: c.membership.NextWake,
-		Wake:     n.wakeMembership,
-		Flush:    n.flushMembership,
+		Wake:     c.wakeMembership,
+		Flush:    c.flushMembership,
 		Response: func(r wiring.Response) {
-			c.membership.HandleResponse(r.Seq, r.Body, r.Err, n.env.Clock.Now(), &c.membershipOut)
+			c.membership.HandleResponse(r.Seq, r.Body, r.Err, c.node.Now(), &c.membershipOut)
 		},
 	}
 }
 
-func (n *Node) wakeMembership(now clock.Instant) {
-	c := &n.cluster
-	if c.membership.DiskStalled(n.diskStalled(), &c.membershipOut) {
+func (c *cluster) wakeMembership(now clock.Instant) {
+	if c.membership.DiskStalled(c.dirs.Stalled(), &c.membershipOut) {
 		// The broker should be fenced because its disk has stalled, so give up the Raft leadership:
 		// a controller never fences its own broker.
 		c.controller.Resign(now, &c.controllerOut)
 	}
-	if c.membership.Unreachable(n.reviewHandover(now), &c.membershipOut) {
+	if c.membership.Unreachable(c.reviewHandover(now), &c.membershipOut) {
 		c.controller.Resign(now, &c.controllerOut)
 	}
 	c.membership.Wake(now, &c.membershipOut)
-	if tick := n.Quorum().NextWake(); tick > now {
-		n.cluster.membership.AlignHeartbeat(tick, n.cfg.Quorum.Tick)
+	if tick := c.quorum().NextWake(); tick > now {
+		c.membership.AlignHeartbeat(tick, c.cfg.Quorum.Tick)
 	}
 }
 
 // flushMembership sends the membership's requests and acts on its events: a new lease, a completed registration, the
 // end of a controlled shutdown, or a fatal error. It reports whether there was anything to do.
-func (n *Node) flushMembership() bool {
-	c := &n.cluster
-	if n.dirs.Changed() {
-		n.reportDirs()
+func (c *cluster) flushMembership() bool {
+	if c.dirs.Changed() {
+		c.reportDirs()
 	}
 	out := c.membershipOut
 	c.membershipOut = membership.Out{}
 	for _, call := range out.Calls {
-		n.call(membershipID, call.To, call.Seq, wire.Request{Body: call.Req})
+		c.call(membershipID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
-	n.out.Lines = append(n.out.Lines, out.Lines...)
+	c.node.Out.Lines = append(c.node.Out.Lines, out.Lines...)
 	if out.Lease != nil {
-		n.meters.lease.Set(*out.Lease, n.env.Clock.Now())
-		n.partitionTable.Lease(*out.Lease, n.moment(), &n.out)
-		for _, hooks := range &n.components {
-			if hooks.SetLease != nil {
-				hooks.SetLease(*out.Lease)
-			}
-		}
+		c.meters.lease.Set(*out.Lease, c.node.Now())
+		c.events.leased(*out.Lease)
 	}
 	if out.Joined {
-		n.handleJoined()
+		c.events.joined()
 	}
 	// Released means that the controller has moved this broker's leaderships, or that the broker has stopped waiting.
-	if out.Released && n.phase == controlledShutdown {
-		n.phase = stopping
-		c.controller.Drain(n.env.Clock.Now(), &c.controllerOut)
-		n.partitionTable.Drain(n.moment(), &n.out)
-		n.shares.Manager.Drain()
+	if out.Released && c.life.phase == controlledShutdown {
+		c.life.phase = stopping
+		c.controller.Drain(c.node.Now(), &c.controllerOut)
+		c.events.released()
 	}
 	if out.Err != nil {
-		n.stop(out.Err)
+		c.life.stop(out.Err)
 	}
 	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
 }
 
 // reportDirs passes the state of the data directories to the next registration or heartbeat. pending means
 // that the controller has yet to apply that state.
-func (n *Node) reportDirs() {
-	report, pending := n.dirs.Report(n.Image())
-	n.cluster.membership.ReportDirs(report, pending, n.env.Clock.Now(), &n.cluster.membershipOut)
+func (c *cluster) reportDirs() {
+	report, pending := c.dirs.Report(c.node.Image())
+	c.membership.ReportDirs(report, pending, c.node.Now(), &c.membershipOut)
 }
 
 // updatePeers passes the addresses of all known nodes to the host, which keeps the connections to them.
 // Which address is preferred depends on whether there is a controller; see membership.Peers.
-func (n *Node) updatePeers() {
-	if n.env.Peers == nil {
+func (c *cluster) updatePeers() {
+	if c.peers == nil {
 		return
 	}
-	c := &n.cluster
 	hasController := c.controller.Log().Leader() != metadata.NoNode
-	n.env.Peers.SetPeers(membership.Peers(c.image(), &c.knownPeers, n.cfg.ID, hasController))
+	c.peers.SetPeers(membership.Peers(c.image(), &c.knownPeers, c.node.ID, hasController))
 }
 
 // learnPeerAddress records the peer address that a node has reported for itself. It logs a warning if the
 // address changes so quickly that two nodes seem to share the id.
-func (n *Node) learnPeerAddress(node metadata.NodeID, address string) {
-	changed, line := n.cluster.knownPeers.RecordAnnouncement(node, address, n.env.Clock.Now())
+func (c *cluster) learnPeerAddress(node metadata.NodeID, address string) {
+	changed, line := c.knownPeers.RecordAnnouncement(node, address, c.node.Now())
 	if changed {
-		n.updatePeers()
+		c.updatePeers()
 	}
 	if line != nil {
-		n.log(line.Level, line.Text, line.Attrs...)
+		c.node.Log(line.Level, line.Text, line.Attrs...)
 	}
 }

@@ -41,29 +41,28 @@ func adviseMetadataLoss(err error) error {
 // found on disk, and topics has the topic id of each partition log. It returns an error, which stops the
 // node, if the log is lost and the node is the only voter. Otherwise it only logs a loss, and
 // prepares the registration for it.
-func (n *Node) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
-	c := &n.cluster
+func (c *cluster) checkMetadataLoss(rec *storage.Recovered, topics []metadata.TopicID) error {
 	// There are partition logs, but the metadata log has no topic, and no deletion that would explain them.
 	if len(topics) > 0 && c.controller.IsSoleVoter() && !c.controller.Log().KnowsTopics(topics) {
 		return fmt.Errorf("the metadata log in %s is missing or truncated: it has no topic, but the node has %d partition logs; "+
 			"first check that log.dirs and metadata.log.dir name all of the node's directories, and that their disks are mounted; if the log is lost, %s",
-			path.Join(n.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
+			path.Join(c.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
 	// QuorumDamage is set if recovery has found the metadata log corrupt, and has moved it aside. Otherwise
 	// rec.Quorum has its records. Having none is normal only if the whole directory was empty (rec.Missing),
 	// as at the first start.
 	if d := rec.QuorumDamage; d != nil {
-		n.log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
+		c.node.Log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
-			slog.String("replaced_files", path.Join(n.cfg.DataDir, rec.QuorumBackup)))
+			slog.String("replaced_files", path.Join(c.cfg.DataDir, rec.QuorumBackup)))
 	} else if len(rec.Quorum) == 0 && !rec.Missing && !c.controller.IsSoleVoter() {
-		n.log(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
+		c.node.Log(slog.LevelWarn, "the metadata log is missing or empty; joining the quorum with a new directory id, and keeping the partition logs",
 			slog.Int("logs", len(topics)))
 	}
 	// The node has partition logs but no registration under its current directory id. Only a registered
 	// node creates logs, so they predate the loss of the metadata log. Tell the controller that they
 	// were kept, so that it does not take the new id for an empty disk.
-	b, ok := c.image().Broker(n.cfg.ID)
+	b, ok := c.image().Broker(c.node.ID)
 	registered := ok && b.Directory == c.controller.Directory()
 	if len(topicsOf(rec)) > 0 && !registered {
 		assert.Reached("broker: partition logs outlast the metadata log")

@@ -3,9 +3,11 @@
 // host, which is the production server or the simulator, owns the event loop.
 //
 // The node dispatches events to its components (partitions, controller, membership,
-// coordinators) and passes their output to the Env or to each other. Requests are
-// dispatched in route.go and disk results in disk.go; component.go lists the components, and
-// package wiring has their contract with the node.
+// coordinators) and passes their output to the Env or to each other. component.go lists the
+// components, package wiring has their contract with the node, and disk.go dispatches disk results.
+// Five types do the rest of the node's work, and none of them refers to the Node: router dispatches
+// requests, cluster runs the components that deal with other nodes, metadataApplier applies the
+// metadata to the local replicas, monitoring runs the monitor, and inspector reads the state.
 //
 // Some terms recur. The image is the committed cluster metadata that the node has applied. The partition table
 // (package partition) holds the local replicas. The controller runtime (package office) runs the metadata log
@@ -15,7 +17,6 @@ package broker
 
 import (
 	"cmp"
-	"log/slog"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,10 +25,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/internal/access/admission"
 	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
 	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
-	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
-	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
 	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
 	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
@@ -58,21 +56,34 @@ func (p phase) String() string {
 	return [...]string{"recovering", "joining", "serving", "leaving", "stopping", "closing", "stopped"}[p]
 }
 
+// lifecycle is how far a node has come between its start and its stop. The parts of a node share one.
+type lifecycle struct {
+	phase phase
+	// partitionsOpen means that the local replicas are open, and that each metadata change is applied to them.
+	partitionsOpen bool
+	onStop         func(reason error) // Env.Stop
+}
+
+// stop enters the final phase. reason is nil after a requested shutdown.
+func (l *lifecycle) stop(reason error) {
+	l.phase = stopped
+	l.onStop(reason)
+}
+
 // Node is the state machine of one broker, controller or both. Step is the only method that
 // changes it. No two methods may be called concurrently.
 type Node struct {
+	inspector
+
 	// cfg is the node's configuration.
 	cfg Config
 	// env is the node's only access to the outside.
-	env Env
-	// phase is the stage of the node's life cycle. It never goes back.
-	phase phase
+	env  Env
+	life lifecycle
 	// steppedAt is the time of the latest Step. A long gap may be a stall; see discountStall.
 	steppedAt clock.Instant
 	// budget limits the work of long tasks in the current Step. Each Step begins by refilling it.
 	budget component.Budget
-	// tasks holds the large requests that are handled in parts, over several Steps.
-	tasks component.Tasks[partition.Out]
 
 	// out collects the output of the partition table, and the responses and log lines of
 	// the other components. flush drains it, and every Step reuses its slices.
@@ -87,9 +98,6 @@ type Node struct {
 	recoveries []*storage.Recovered
 	// pendingDirs has the directories whose job.Recover or job.Close is outstanding.
 	pendingDirs []job.Dir
-	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
-	deferredRequests []Request
-	servingSince     clock.Instant
 	// produce holds a Produce request during its Step, which saves an allocation, and is zero between Steps. Other
 	// requests are allocated, because their handlers may keep them.
 	produce Request
@@ -100,58 +108,41 @@ type Node struct {
 	workChecks []func() bool
 	// shared is what all components see of the node. Its Call is not set.
 	shared wiring.Node
-	// cluster holds the components that deal with other nodes, and their pending output.
+	// router takes every request.
+	router router
+	// cluster runs the components that deal with other nodes.
 	cluster cluster
+	// applier applies the metadata to the local replicas.
+	applier metadataApplier
+	// monitoring checks the cluster's health.
+	monitoring monitoring
 	// dirs holds the node's data directories, including those that are offline.
 	dirs *logdir.Set
 	// meters measures requests, disk jobs and peer traffic, for the metrics and the monitor.
 	meters *meters
-	// monitor checks the cluster's health. It is nil while the node recovers, or if monitoring is off.
-	monitor *monitor.Monitor
-	// census selects the groups that the monitor checks.
-	census monitorCensus
 	// timePeak remembers the highest recent cluster time, for Moment.Peak.
 	timePeak timePeak
 	// clockSkew is the node's wall time minus the cluster time, as of when the cluster time was last known.
 	clockSkew record.Timestamp
-	// linkCalls holds the operations of the host's link engine, until their clients have polled the results.
-	linkCalls linkCalls
+
 	// relay sends requests through the controller while the link between two brokers is broken.
-	relay relay
-	// listing keeps recently fenced brokers in the Metadata responses to librdkafka.
-	listing fencedListing
-
-	// exitedUntil has the time until which each peer counts as not running; see observeExit.
-	exitedUntil map[metadata.NodeID]clock.Instant
-
+	relay *relay
 	// admission applies authorization, auditing and quotas. Every response passes through it.
 	admission *admission.Pipeline
 	// coordinators runs the coordinators of the internal partitions that this node leads.
 	coordinators *hosting.Set
-	// groups is the component for groups and their offsets.
-	groups *hosting.Coordinator
-	// transactions is the component for transactions.
-	transactions *txnnode.Component
 	// shares is the component for share partitions.
 	shares *sharenode.Component
 	// tiering is the component for tiered storage. It receives every ObjectDone event.
 	tiering *tiernode.Component
-	// schemas routes the requests of the schema registry.
-	schemas *schemanode.Router
-
-	// logLevel is the current log level. It starts as pawl.log.level, and IncrementalAlterConfigs can change it.
-	logLevel string
 }
 
 // New returns a node in the recovering phase. It submits job.Recover before it returns.
 func New(cfg Config, env Env) *Node {
 	cfg = cfg.withTiming()
 	meters := newMeters(&env)
-	n := &Node{
-		cfg: cfg, env: env, meters: meters, logLevel: cfg.Broker.Text("pawl.log.level"),
-		partitionTable: partition.New(cfg.Partition, env.Rand), exitedUntil: map[metadata.NodeID]clock.Instant{},
-		listing: newFencedListing(cfg.ID),
-	}
+	n := &Node{cfg: cfg, env: env, meters: meters, life: lifecycle{onStop: env.Stop}, partitionTable: partition.New(cfg.Partition, env.Rand)}
+	n.dirs = newDirs(&n.cfg, logdir.Env{Submit: env.Disk.Submit, JobHeld: env.JobHeld, Now: env.Clock.Now, Log: n.shared.Log})
 	n.initComponents()
 	n.openDirs()
 	return n
@@ -159,7 +150,7 @@ func New(cfg Config, env Env) *Node {
 
 // Step handles one event. It returns without blocking.
 func (n *Node) Step(ev Event) {
-	assert.That(n.phase != stopped, "broker: event after the node stopped")
+	assert.That(n.life.phase != stopped, "broker: event after the node stopped")
 	// onlyPartitions means that the event reaches the components only through the output of the partition table.
 	onlyPartitions := false
 	now := n.env.Clock.Now()
@@ -171,14 +162,14 @@ func (n *Node) Step(ev Event) {
 	switch ev := ev.(type) {
 	case Request:
 		n.meters.requests.Received(ev.Caller, &ev.Request, now)
-		n.listing.observeRequest(&ev)
+		n.router.listing.observeRequest(&ev)
 		if _, onlyPartitions = ev.Body.(*kmsg.ProduceRequest); onlyPartitions {
 			n.produce = ev
-			n.handleRequest(&n.produce)
+			n.router.handleRequest(&n.produce)
 			n.produce = Request{}
 		} else {
 			n.meters.peers.Received(ev.Caller, &ev.Request, now)
-			n.handleRequest(new(ev))
+			n.router.handleRequest(new(ev))
 		}
 	case JobDone:
 		n.meters.disk.JobDone(&ev.Result, now)
@@ -206,7 +197,7 @@ func (n *Node) Step(ev Event) {
 	case Shutdown:
 		n.shutdown()
 	}
-	if n.phase == serving && onlyPartitions {
+	if n.life.phase == serving && onlyPartitions {
 		n.flushAfterProduce()
 	} else {
 		n.flush()
@@ -215,14 +206,34 @@ func (n *Node) Step(ev Event) {
 
 func (n *Node) connClosed(conn uint64) {
 	n.meters.requests.ConnectionClosed(conn)
-	delete(n.listing.librdkafka, conn)
 	n.partitionTable.ConnClosed(conn, &n.out)
 	for i := range n.components {
 		if closed := n.components[i].ConnClosed; closed != nil {
 			closed(conn)
 		}
 	}
-	n.rejectDeferredShareFetches(conn)
+	n.router.connClosed(conn)
+}
+
+// handlePeerDown handles the hint that another node's process has exited.
+func (n *Node) handlePeerDown(peer metadata.NodeID) {
+	n.router.observeExit(peer)
+	if m := n.monitoring.monitor; m != nil {
+		m.PeerDown(peer, n.env.Clock.Now())
+	}
+	if c := &n.cluster; c.controller != nil {
+		c.controller.Down(peer, n.env.Clock.Now(), &c.controllerOut)
+	}
+}
+
+// setLease passes a new lease to the partition table and the components.
+func (n *Node) setLease(until clock.Instant) {
+	n.partitionTable.Lease(until, n.moment(), &n.out)
+	for _, hooks := range &n.components {
+		if hooks.SetLease != nil {
+			hooks.SetLease(until)
+		}
+	}
 }
 
 // flushAfterProduce is a cheaper flush for a Produce request and the success of an append, of which polling every
@@ -243,10 +254,10 @@ func (n *Node) flushAfterProduce() {
 
 // NextWake returns when the host must deliver the next Wake event, or clock.Never.
 func (n *Node) NextWake() clock.Instant {
-	if n.phase == closing {
+	if n.life.phase == closing {
 		return clock.Never
 	}
-	next := min(n.partitionTable.NextWake(), n.nextMonitorTick(), n.tasks.NextWake())
+	next := min(n.partitionTable.NextWake(), n.monitoring.nextWake(), n.router.tasks.NextWake())
 	for _, d := range n.dirs.All {
 		next = min(next, d.NextWake())
 	}
@@ -259,7 +270,7 @@ func (n *Node) NextWake() clock.Instant {
 }
 
 func (n *Node) wake() {
-	if n.phase == closing {
+	if n.life.phase == closing {
 		return
 	}
 	n.working("partition timers")
@@ -277,9 +288,11 @@ func (n *Node) wake() {
 	n.working(timerKinds[tieringID])
 	n.tiering.Poll()
 	n.working("part of a large request")
-	n.tasks.Wake(n.moment(), &n.out)
+	n.router.tasks.Wake(n.moment(), &n.out)
 	n.working("monitor")
-	n.wakeMonitor()
+	if evaluated := n.monitoring.wake(); evaluated && n.life.phase == joining {
+		n.router.retryDeferredRequests() // mayServeBeforeJoin may now admit some
+	}
 	n.working("")
 }
 
@@ -288,7 +301,7 @@ func (n *Node) wake() {
 // which suspends expiry.
 func (n *Node) moment() partition.Moment {
 	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall(), Budget: &n.budget}
-	if now, ok := n.ClusterTime(); ok {
+	if now, ok := n.cluster.time(); ok {
 		at.Cluster, at.Peak = now, n.timePeak.observe(now, at.Now)
 		n.clockSkew = at.Wall - now
 	} else {
@@ -302,10 +315,10 @@ func (n *Node) moment() partition.Moment {
 // one can make another produce more, so it repeats until none is left. It then advances a
 // shutdown, or begins a checkpoint that is due.
 func (n *Node) flush() {
-	for n.phase != stopped {
+	for n.life.phase != stopped {
 		// The partitions are flushed once the components are idle. In the closing phase only the partitions
 		// are flushed.
-		if n.phase != closing && n.flushComponents() {
+		if n.life.phase != closing && n.flushComponents() {
 			continue
 		}
 		if !n.flushPartitions() {
@@ -313,9 +326,9 @@ func (n *Node) flush() {
 		}
 	}
 	switch {
-	case n.phase == stopping:
+	case n.life.phase == stopping:
 		n.maybeClose()
-	case n.phase == serving:
+	case n.life.phase == serving:
 		n.beginCheckpoints()
 	}
 }
@@ -361,7 +374,7 @@ func (n *Node) flushPartitions() bool {
 	if n.coordinators.DeliverResults(out) {
 		busy = true
 	}
-	if n.phase != closing && n.flushReplication() {
+	if n.life.phase != closing && n.cluster.flushReplication() {
 		busy = true
 	}
 	return busy || len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
@@ -369,15 +382,21 @@ func (n *Node) flushPartitions() bool {
 
 // shutdown begins a controlled shutdown. A node that has not served yet stops at once.
 func (n *Node) shutdown() {
-	switch n.phase {
+	switch n.life.phase {
 	case controlledShutdown, stopping, closing:
 		return
 	case recovering, joining:
-		n.stop(nil) // this process has acknowledged nothing
+		n.life.stop(nil) // this process has acknowledged nothing
 		return
 	}
-	n.phase = controlledShutdown
+	n.life.phase = controlledShutdown
 	n.cluster.membership.Shutdown(n.env.Clock.Now(), &n.cluster.membershipOut)
+}
+
+// drain completes the requests that wait, when the node enters the stopping phase.
+func (n *Node) drain() {
+	n.partitionTable.Drain(n.moment(), &n.out)
+	n.shares.Manager.Drain()
 }
 
 // maybeClose enters the closing phase and closes the store, unless a checkpoint, controller
@@ -387,22 +406,12 @@ func (n *Node) maybeClose() {
 	if checkpointing || n.cluster.controller.Busy() || n.partitionTable.Compacting() {
 		return
 	}
-	n.stopMonitor()
-	n.phase = closing
+	n.monitoring.stop()
+	n.life.phase = closing
 	for _, d := range n.dirs.All {
 		if d.Online() {
 			n.pendingDirs = append(n.pendingDirs, d.Index)
 			d.Close(n.moment())
 		}
 	}
-}
-
-// stop enters the final phase. reason is nil after a requested shutdown.
-func (n *Node) stop(reason error) {
-	n.phase = stopped
-	n.env.Stop(reason)
-}
-
-func (n *Node) log(level slog.Level, text string, attrs ...slog.Attr) {
-	n.shared.Log(level, text, attrs...)
 }

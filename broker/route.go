@@ -7,111 +7,153 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
+	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
 	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
+	"github.com/pawlbroker/pawl/broker/internal/share"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
-// handlers has this package's handlers of the route api.Node. Components register theirs in Node.shared.Handlers.
-var handlers api.Registry[func(*Node, *Request)]
+// router admits each request and passes it to the component that serves it. It serves the APIs of the route api.Node
+// itself, and forwards those of the controller.
+type router struct {
+	node      *wiring.Node
+	cfg       *Config
+	life      *lifecycle
+	admission *admission.Pipeline
+
+	// The destinations of requests, apart from the partition table and wiring.Node.Handlers.
+	cluster       *cluster
+	relay         *relay
+	monitoring    *monitoring
+	dirs          *logdir.Set
+	coordinators  *hosting.Set
+	schemas       *schemanode.Router
+	shares        *share.Manager
+	setLogLevel   func(level string)  // Env.SetLogLevel
+	startLinkCall func(linkwire.Call) // Env.LinkCall
+
+	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
+	deferredRequests []Request
+	// tasks holds the large requests that are handled in parts, over several Steps.
+	tasks component.Tasks[partition.Out]
+	// linkCalls holds the operations of the host's link engine, until their clients have polled the results.
+	linkCalls linkCalls
+	// listing keeps recently fenced brokers in the Metadata responses to librdkafka.
+	listing fencedListing
+	// exitedUntil has the time until which each peer counts as not running; see observeExit.
+	exitedUntil map[metadata.NodeID]clock.Instant
+	// logLevel is the current log level. It starts as pawl.log.level, and IncrementalAlterConfigs can change it.
+	logLevel string
+}
+
+// handlers has this package's handlers of the route api.Node. Components register theirs in wiring.Node.Handlers.
+var handlers api.Registry[func(*router, *Request)]
 
 // registerHandler registers the handler of an API with the route api.Node.
-func registerHandler[R kmsg.Request](h func(*Node, *Request, R)) {
+func registerHandler[R kmsg.Request](h func(*router, *Request, R)) {
 	//pawl:allow global only init functions register handlers
-	handlers.Register(api.KeyOf[R](), func(n *Node, r *Request) { h(n, r, r.Body.(R)) })
+	handlers.Register(api.KeyOf[R](), func(rt *router, r *Request) { h(rt, r, r.Body.(R)) })
 }
 
 // handleRequest dispatches a request if the node's phase allows it. An API with
 // AnyPhase set is also served while the node starts and stops.
-func (n *Node) handleRequest(r *Request) {
+func (rt *router) handleRequest(r *Request) {
 	a := api.Lookup(r.Body.Key())
 	fromClient := r.Peer == wire.NoPeer
 	if !a.AnyPhase {
 		// A client's request waits until the node serves. The exception is a health request to a node that
 		// cannot finish starting because there is no controller.
-		if fromClient && n.phase < serving && !n.mayServeBeforeJoin(r) {
-			n.deferredRequests = append(n.deferredRequests, *r)
+		if fromClient && rt.life.phase < serving && !rt.monitoring.mayServeBeforeJoin(r) {
+			rt.deferredRequests = append(rt.deferredRequests, *r)
 			return
 		}
 		// Another node's request is rejected during recovery, and every request once the node is stopping.
-		if n.phase == recovering || n.phase >= stopping {
-			n.reject(r)
+		if rt.life.phase == recovering || rt.life.phase >= stopping {
+			rt.node.Reject(r.ref())
 			return
 		}
 	}
-	if !n.admission.Admit(a, r.ref()) {
+	if !rt.admission.Admit(a, r.ref()) {
 		return
 	}
-	if !fromClient && !r.Forwarded && n.relayRequest(r) {
+	if !fromClient && !r.Forwarded && rt.relay.passOn(r) {
 		return
 	}
 	// The controller rejects the changes of a disputed cluster's metadata.
-	if err := n.Disputed(); err != nil && (a.Key == kmsg.Produce || a.Key == kmsg.OffsetCommit) {
-		n.shared.Fail(r.ref(), fmt.Errorf("%w: %w", wire.ErrTimedOut, err))
+	if err := rt.cluster.disputed(); err != nil && (a.Key == kmsg.Produce || a.Key == kmsg.OffsetCommit) {
+		rt.node.Fail(r.ref(), fmt.Errorf("%w: %w", wire.ErrTimedOut, err))
 		return
 	}
-	if handled := n.dispatch(a.RouteOf(r.Body), r); !handled {
-		n.log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
-		n.reject(r)
+	if handled := rt.dispatch(a.RouteOf(r.Body), r); !handled {
+		rt.node.Log(slog.LevelError, "request without a handler", slog.Int("api_key", int(r.Body.Key())))
+		rt.node.Reject(r.ref())
 	}
 }
 
 // dispatch passes a request to a component. It reports false if there is no handler.
-func (n *Node) dispatch(route api.Route, r *Request) bool {
-	c := &n.cluster
+func (rt *router) dispatch(route api.Route, r *Request) bool {
+	c := rt.cluster
 	switch route {
 	case api.NoRoute, api.Connection: // unknown, or handled by the connection before it reaches the node
 		return false
 	case api.Partition:
-		return n.partitionTable.Handle(r.Caller, &r.Request, n.moment(), &n.out)
+		return rt.node.Table.Handle(r.Caller, &r.Request, rt.node.Moment(), rt.node.Out)
 	case api.Node:
-		if h, ok := n.shared.Handlers.Lookup(r.Body); ok {
+		if h, ok := rt.node.Handlers.Lookup(r.Body); ok {
 			h(r.ref())
 			return true
 		}
 		h, ok := handlers.Lookup(r.Body)
 		if ok {
-			h(n, r)
+			h(rt, r)
 		}
 		return ok
 	case api.Image:
-		if r.Peer == wire.NoPeer && n.handleInParts(r) {
+		if r.Peer == wire.NoPeer && rt.handleInParts(r) {
 			return true
 		}
-		resp, ok := n.metadataView(r).Answer(r.Body)
+		resp, ok := rt.metadataView(r).Answer(r.Body)
 		if ok {
-			n.reply(r.Caller, resp)
+			rt.node.Reply(r.Caller, resp)
 		}
 		return ok
 	case api.Controller:
 		if r.Peer == wire.NoPeer {
-			if !n.handleInParts(r) {
-				n.forward(r)
+			if !rt.handleInParts(r) {
+				rt.forward(r)
 			}
 		} else {
-			view := n.metadataView(r)
-			view.AdmitMutation = n.admission.Quotas.MutationLimit(r.ref())
-			if now, ok := n.ClusterTime(); ok {
+			view := rt.metadataView(r)
+			view.AdmitMutation = rt.admission.Quotas.MutationLimit(r.ref())
+			if now, ok := rt.cluster.time(); ok {
 				view.ClusterTime = now
 			}
-			c.controller.Request(r.Caller, &r.Request, *view, n.env.Clock.Now(), n.env.Clock.Wall(), &c.controllerOut)
+			c.controller.Request(r.Caller, &r.Request, *view, rt.node.Now(), rt.node.Wall(), &c.controllerOut)
 		}
 	case api.SchemaCoordinator:
 		if fence, fromLink := linkwire.FenceOf(r.Body); fromLink {
-			if err := fence.Check(n.Image()); err != nil {
-				n.shared.Fail(r.ref(), err)
+			if err := fence.Check(rt.node.Image()); err != nil {
+				rt.node.Fail(r.ref(), err)
 				break
 			}
 		}
-		n.schemas.Handle(r.ref())
+		rt.schemas.Handle(r.ref())
 	default: // the route of a coordinator, unless its component handles the API itself
-		if h, ok := n.shared.Handlers.Lookup(r.Body); ok {
+		if h, ok := rt.node.Handlers.Lookup(r.Body); ok {
 			h(r.ref())
 			return true
 		}
-		return n.coordinators.Handle(route, r.ref())
+		return rt.coordinators.Handle(route, r.ref())
 	}
 	return true
 }
@@ -119,43 +161,40 @@ func (n *Node) dispatch(route api.Route, r *Request) bool {
 // ref returns the request as components see it.
 func (e *Request) ref() wiring.Request { return wiring.Request{Caller: e.Caller, Request: &e.Request} }
 
-func (n *Node) reply(c Caller, body wire.Body) { n.shared.Reply(c, body) }
-
-func (n *Node) reject(r *Request) { n.shared.Reject(r.ref()) }
-
 // retryDeferredRequests handles the client requests that arrived during startup. Any that cannot be served
 // yet are deferred again.
-func (n *Node) retryDeferredRequests() {
-	deferred := n.deferredRequests
-	n.deferredRequests = nil
+func (rt *router) retryDeferredRequests() {
+	deferred := rt.deferredRequests
+	rt.deferredRequests = nil
 	for _, r := range deferred {
-		n.handleRequest(&r)
+		rt.handleRequest(&r)
 	}
 }
 
-// rejectDeferredShareFetches rejects those of a closed connection, which would open sessions that nothing ends.
-func (n *Node) rejectDeferredShareFetches(conn uint64) {
+// connClosed forgets a connection. It rejects its deferred ShareFetch requests, which would open sessions that nothing ends.
+func (rt *router) connClosed(conn uint64) {
+	delete(rt.listing.librdkafka, conn)
 	orphaned := func(r Request) bool { return r.Caller.Conn == conn && r.Body.Key() == kmsg.ShareFetch.Int16() }
-	for i := range n.deferredRequests {
-		if r := &n.deferredRequests[i]; orphaned(*r) {
-			n.reject(r)
+	for i := range rt.deferredRequests {
+		if r := &rt.deferredRequests[i]; orphaned(*r) {
+			rt.node.Reject(r.ref())
 		}
 	}
-	n.deferredRequests = slices.DeleteFunc(n.deferredRequests, orphaned)
+	rt.deferredRequests = slices.DeleteFunc(rt.deferredRequests, orphaned)
 }
 
 // metadataView returns the node's current metadata for a handler of r.
-func (n *Node) metadataView(r *Request) *controller.View {
+func (rt *router) metadataView(r *Request) *controller.View {
 	v := &controller.View{
-		Image: n.cluster.image(), Config: n.cfg.Broker, Self: n.cfg.ID, ClusterID: n.cfg.ClusterID,
-		Controller: n.Leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: n.logLevel,
-		ListsFenced: n.listing.filter(r, n.env.Clock.Now()),
+		Image: rt.node.Image(), Config: rt.cfg.Broker, Self: rt.node.ID, ClusterID: rt.cfg.ClusterID,
+		Controller: rt.cluster.leader(), Context: r.Context(), ClientID: r.ClientID, LogLevel: rt.logLevel,
+		ListsFenced: rt.listing.filter(r, rt.node.Now()),
 	}
-	if n.partitionTable.MetadataStale() {
-		v.Suspended = n.partitionTable.Suspended
+	if rt.node.Table.MetadataStale() {
+		v.Suspended = rt.node.Table.Suspended
 	}
 	// Without an advertised address, responses name the address that the client connected to.
-	if n.cfg.Port == 0 {
+	if rt.cfg.Port == 0 {
 		v.Host, v.Port = r.Host, r.Port
 	}
 	return v

@@ -41,16 +41,16 @@ func (n *Node) pathsToSalvage(failed *logdir.Dir, err error) string {
 // logSalvage logs an error if recovery had to salvage the logs, and what has become of a journal that was missing.
 func (n *Node) logSalvage(rec *storage.Recovered, dir string) {
 	if d := rec.SalvageCause; d != nil {
-		n.log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt or missing; check the disks and their mounts",
+		n.shared.Log(slog.LevelError, "rebuilt the logs because the checkpoint or journal is corrupt or missing; check the disks and their mounts",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(dir, rec.SalvageDir)),
 			slog.String("effect", "producers may be forgotten if all their records were deleted, so their retries may be appended again"))
 	}
 	switch {
 	case rec.SalvageDir == journaldir.AwaitedDir:
-		n.log(slog.LevelWarn, "the journal volume lacks this node's intact journal, so a new one is in the data directory", slog.String("log_dir", dir),
+		n.shared.Log(slog.LevelWarn, "the journal volume lacks this node's intact journal, so a new one is in the data directory", slog.String("log_dir", dir),
 			slog.String("advice", "mount the right volume, check it for read errors, and restart the node; if that is lost, restart the node once its replicas are in sync"))
 	case rec.SalvageDir != "" && rec.SalvageCause == nil:
-		n.log(slog.LevelInfo, "restored the logs from the journal that has returned", slog.String("log_dir", dir))
+		n.shared.Log(slog.LevelInfo, "restored the logs from the journal that has returned", slog.String("log_dir", dir))
 	}
 }

@@ -67,44 +67,44 @@ func (p meteredPeers) Call(to metadata.NodeID, id CallID, req kmsg.Request) {
 
 // Sample returns the node's measurements. detail selects the optional parts, such as the groups. It visits
 // every local replica and changes nothing.
-func (n *Node) Sample(detail telemetry.Detail) telemetry.Sample {
-	m, now := n.meters, n.env.Clock.Now()
+func (in *inspector) Sample(detail telemetry.Detail) telemetry.Sample {
+	m, now := in.meters, in.node.Now()
 	s := telemetry.Sample{
-		Node: n.cfg.ID, Now: now, Uptime: now.Sub(m.startedAt), WallMillis: int64(n.env.Clock.Wall()), Phase: n.phase.String(), Image: n.Image(),
-		Lease:  telemetry.Lease{Held: n.Leased(), Connected: n.Connected(), Expirations: m.lease.Expirations(now)},
-		Config: n.cluster.brokerConfig,
+		Node: in.node.ID, Now: now, Uptime: now.Sub(m.startedAt), WallMillis: int64(in.node.Wall()), Phase: in.life.phase.String(), Image: in.node.Image(),
+		Lease:  telemetry.Lease{Held: in.Leased(), Connected: in.Connected(), Expirations: m.lease.Expirations(now)},
+		Config: *in.node.Config,
 	}
-	if clusterTime, ok := n.ClusterTime(); ok {
+	if clusterTime, ok := in.cluster.time(); ok {
 		s.ClockSkewMillis = s.WallMillis - int64(clusterTime)
 	}
-	s.Access.Denied, s.Access.Throttled = n.admission.Stats()
+	s.Access.Denied, s.Access.Throttled = in.admission.Stats()
 	m.requests.Sample(&s)
 	m.peers.Sample(&s)
-	m.quorum.Sample(&s, n.Quorum(), now)
+	m.quorum.Sample(&s, in.cluster.quorum(), now)
 	m.disk.Sample(&s)
-	s.Disk.Stalled = n.diskStalled()
-	n.partitionTable.Sample(&s, detail)
-	for _, hooks := range &n.components {
+	s.Disk.Stalled = in.dirs.Stalled()
+	in.node.Table.Sample(&s, detail)
+	for _, hooks := range in.components {
 		if hooks.Sample != nil {
 			hooks.Sample(&s, detail)
 		}
 	}
-	// The table has created s.Dirs, in the order of n.dirs.All.
+	// The table has created s.Dirs, in the order of in.dirs.All.
 	m.disk.SampleDirs(s.Dirs)
-	for i, d := range n.dirs.All {
+	for i, d := range in.dirs.All {
 		s.Dirs[i].Stalled, s.Dirs[i].StalledFor = d.Stalled(), d.StalledFor()
 	}
 	if wait := m.disk.MetadataWait(now); wait >= telemetry.MinOutage {
 		s.Disk.Stalled, s.Dirs[0].Stalled = true, true
 		s.Dirs[0].StalledFor = max(s.Dirs[0].StalledFor, wait)
 	}
-	for _, id := range n.dirs.StrayLogs() {
+	for _, id := range in.dirs.StrayLogs() {
 		s.StrayLogs = append(s.StrayLogs, telemetry.StrayLog{Topic: id.Topic, Index: id.Partition})
 	}
-	if c := n.cluster.controller; c != nil {
+	if c := in.cluster.controller; c != nil {
 		s.Trash = telemetry.Trash{Evictions: c.Evictions().Count, LastEviction: c.Evictions().Last}
 	}
-	if c := n.newCensus(detail); c != nil {
+	if c := in.newCensus(detail); c != nil {
 		c.Count(nil)
 		c.Read(&s)(s.Image, nil)
 	}

@@ -44,12 +44,12 @@ type splitRequest struct {
 }
 
 // handleInParts handles a client's request that is too large for one step, and reports false for any other.
-func (n *Node) handleInParts(r *Request) bool {
+func (rt *router) handleInParts(r *Request) bool {
 	timed, hasTimeout := r.Body.(kmsg.TimeoutRequest)
-	parts, err := n.split(r.Body)
+	parts, err := rt.split(r.Body)
 	switch {
 	case err != nil:
-		n.shared.Fail(r.ref(), err)
+		rt.node.Fail(r.ref(), err)
 		return true
 	case len(parts) < 2 || hasTimeout && int64(timed.Timeout()) < minSplitTimeout.Milliseconds():
 		return false
@@ -57,39 +57,39 @@ func (n *Node) handleInParts(r *Request) bool {
 	assert.Reached("broker: request handled in parts")
 	s := &splitRequest{Request: r, parts: parts, deadline: clock.Never}
 	if hasTimeout {
-		s.deadline = n.env.Clock.Now().Add(time.Duration(timed.Timeout()) * time.Millisecond)
+		s.deadline = rt.node.Now().Add(time.Duration(timed.Timeout()) * time.Millisecond)
 	}
-	n.handleNextPart(s)
+	rt.handleNextPart(s)
 	return true
 }
 
-func (n *Node) handleNextPart(s *splitRequest) {
+func (rt *router) handleNextPart(s *splitRequest) {
 	part := *s.Request
 	part.Body, s.parts = s.parts[0], s.parts[1:]
 	if api.RouteOf(part.Body) == api.Image {
-		resp, _ := n.metadataView(&part).Answer(part.Body)
-		n.partDone(s, resp, nil)
+		resp, _ := rt.metadataView(&part).Answer(part.Body)
+		rt.partDone(s, resp, nil)
 		return
 	}
 	if timed, ok := part.Body.(kmsg.SetTimeoutRequest); ok {
-		timed.SetTimeout(int32(s.deadline.Sub(n.env.Clock.Now()).Milliseconds()))
+		timed.SetTimeout(int32(s.deadline.Sub(rt.node.Now()).Milliseconds()))
 	}
-	before := n.Image()
+	before := rt.node.Image()
 	done := func(result forward.Result) {
-		resp := n.forwardedResponse(&part, result)
-		s.records += n.addedRecords(before, part.Body, resp)
-		n.partDone(s, resp, result.Err)
+		resp := rt.forwardedResponse(&part, result)
+		s.records += rt.addedRecords(before, part.Body, resp)
+		rt.partDone(s, resp, result.Err)
 	}
-	n.cluster.forwarder.Forward(&part.Request, responseCallback(done), n.env.Clock.Now(), &n.cluster.forwarderOut)
+	rt.cluster.forwarder.Forward(&part.Request, responseCallback(done), rt.node.Now(), &rt.cluster.forwarderOut)
 }
 
 // addedRecords counts the topics and partitions that a part has added to an image.
-func (n *Node) addedRecords(before metadata.Image, part kmsg.Request, resp kmsg.Response) (records int) {
+func (rt *router) addedRecords(before metadata.Image, part kmsg.Request, resp kmsg.Response) (records int) {
 	requested := map[string]int32{}
 	switch part := part.(type) {
 	case *kmsg.CreateTopicsRequest:
 		for i := range part.Topics {
-			requested[part.Topics[i].Topic] = 1 + n.requestedPartitions(&part.Topics[i])
+			requested[part.Topics[i].Topic] = 1 + rt.requestedPartitions(&part.Topics[i])
 		}
 		for _, t := range resp.(*kmsg.CreateTopicsResponse).Topics {
 			if t.ErrorCode == wire.CodeNone {
@@ -110,28 +110,28 @@ func (n *Node) addedRecords(before metadata.Image, part kmsg.Request, resp kmsg.
 }
 
 // partDone takes the response to a part. forwardErr is set if that did not come from the controller.
-func (n *Node) partDone(s *splitRequest, resp kmsg.Response, forwardErr error) {
+func (rt *router) partDone(s *splitRequest, resp kmsg.Response, forwardErr error) {
 	s.add(resp)
 	var err error
 	switch limit := controller.DefaultConfig().MaxRecords; {
 	case len(s.parts) == 0:
-	case forwardErr != nil || n.env.Clock.Now() >= s.deadline:
+	case forwardErr != nil || rt.node.Now() >= s.deadline:
 		err = fmt.Errorf("%w: not attempted, because the controller did not handle the request's earlier topics in time", wire.ErrTimedOut)
 	case s.records >= limit:
 		err = fmt.Errorf("%w: the request generates more than %d metadata records", metadata.ErrPolicyViolation, limit)
 	default:
-		n.tasks.Continue(n.moment(), func(partition.Moment, *partition.Out) { n.handleNextPart(s) })
+		rt.tasks.Continue(rt.node.Moment(), func(partition.Moment, *partition.Out) { rt.handleNextPart(s) })
 		return
 	}
 	for _, part := range s.parts {
 		s.add(wire.ErrorResponse(part, err))
 	}
-	n.reply(s.Caller, s.response)
+	rt.node.Reply(s.Caller, s.response)
 }
 
 // split returns the parts of a request, or none if its API is not split.
-func (n *Node) split(req kmsg.Request) ([]kmsg.Request, error) {
-	image, limit := n.Image(), cmp.Or(n.cfg.SliceItems, component.DefaultSliceItems)
+func (rt *router) split(req kmsg.Request) ([]kmsg.Request, error) {
+	image, limit := rt.node.Image(), cmp.Or(rt.cfg.SliceItems, component.DefaultSliceItems)
 	existing := func(name string) (string, int32) {
 		if t, ok := image.Topic(name); ok {
 			return name, t.Partitions
@@ -150,7 +150,7 @@ func (n *Node) split(req kmsg.Request) ([]kmsg.Request, error) {
 		return splitList(req, limit, func(r *kmsg.CreateTopicsRequest) *[]kmsg.CreateTopicsRequestTopic { return &r.Topics },
 			func(t *kmsg.CreateTopicsRequestTopic) (string, int32) {
 				// Names that differ only in these two characters collide.
-				return strings.ReplaceAll(t.Topic, ".", "_"), added(n.requestedPartitions(t))
+				return strings.ReplaceAll(t.Topic, ".", "_"), added(rt.requestedPartitions(t))
 			})
 	case *kmsg.CreatePartitionsRequest:
 		return splitList(req, limit, func(r *kmsg.CreatePartitionsRequest) *[]kmsg.CreatePartitionsRequestTopic { return &r.Topics },
@@ -190,11 +190,11 @@ func (n *Node) split(req kmsg.Request) ([]kmsg.Request, error) {
 	return nil, nil
 }
 
-func (n *Node) requestedPartitions(t *kmsg.CreateTopicsRequestTopic) int32 {
+func (rt *router) requestedPartitions(t *kmsg.CreateTopicsRequestTopic) int32 {
 	if t.NumPartitions > 0 {
 		return t.NumPartitions
 	}
-	return cmp.Or(int32(len(t.ReplicaAssignment)), n.cluster.brokerConfig.NumPartitions())
+	return cmp.Or(int32(len(t.ReplicaAssignment)), rt.node.Config.NumPartitions())
 }
 
 // splitList returns copies of a request that divide its list into parts of about maxItems. describe returns the key of

@@ -19,19 +19,23 @@ import (
 //
 // Directory 0 is DataDir, which holds the metadata log. Directory i is MoreDirs[i-1].
 
-// openDirs sets up the state of each data directory, and submits a recovery job for each that the host was
-// able to open. n.pendingDirs lists the directories whose jobs have not finished.
-func (n *Node) openDirs() {
-	cfg := &n.cfg
+// newDirs returns the state of each data directory.
+func newDirs(cfg *Config, env logdir.Env) *logdir.Set {
 	var dirs []*logdir.Dir
 	for i, d := range append([]Dir{{Path: cfg.DataDir, ID: cfg.DataDirID}}, cfg.MoreDirs...) {
 		dirs = append(dirs, logdir.New(logdir.Config{
 			Index: job.Dir(i), Path: d.Path, ID: d.ID, MetadataOnly: i == 0 && cfg.MetadataOnly, CheckpointBytes: cfg.CheckpointBytes,
 			JournalPath: cfg.Broker.Text("pawl.journal.dir"),
 			MinStall:    2 * cfg.duration("pawl.session.min.timeout.ms"), MaxStall: cfg.duration("broker.session.timeout.ms"),
-		}, logdir.Env{Submit: n.env.Disk.Submit, JobHeld: n.env.JobHeld, Now: n.env.Clock.Now, Log: n.log}))
+		}, env))
 	}
-	n.dirs = logdir.NewSet(cfg.ID, dirs)
+	return logdir.NewSet(cfg.ID, dirs)
+}
+
+// openDirs submits a recovery job for each data directory that the host was able to open. n.pendingDirs lists the
+// directories whose jobs have not finished.
+func (n *Node) openDirs() {
+	cfg, dirs := &n.cfg, n.dirs.All
 	n.recoveries = make([]*storage.Recovered, len(dirs))
 	n.partitionTable.SetDirs(dirs)
 	n.partitionTable.SetFileDeleteDelay(cfg.Broker)
@@ -55,7 +59,7 @@ func (n *Node) openDirs() {
 func (n *Node) finishRecovery() {
 	// Mark the directories that the host could not use as failed. That may stop the node.
 	for i, d := range n.cfg.MoreDirs {
-		if d.Failure != "" && n.phase != stopped {
+		if d.Failure != "" && n.life.phase != stopped {
 			n.failDir(n.dirs.All[i+1], errors.New(d.Failure))
 		}
 	}
@@ -67,16 +71,16 @@ func (n *Node) finishRecovery() {
 	for i, rec := range recoveries {
 		d := n.dirs.All[i]
 		switch {
-		case rec == nil || n.phase == stopped: // rec is nil for a failed directory
+		case rec == nil || n.life.phase == stopped: // rec is nil for a failed directory
 			continue
 		case i > 0 && len(rec.Quorum) > 0: // rec.Quorum has the records of the metadata log
-			n.stop(fmt.Errorf("%w: %s has it, but it is expected in %s; list %[2]s first in log.dirs, or set metadata.log.dir=%[2]s",
+			n.life.stop(fmt.Errorf("%w: %s has it, but it is expected in %s; list %[2]s first in log.dirs, or set metadata.log.dir=%[2]s",
 				ErrMetadataLogElsewhere, d.Path, n.cfg.DataDir))
 			continue
 		}
 		d.SetRecovered(rec)
 		n.logSalvage(rec, d.Path)
-		n.log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
+		n.shared.Log(slog.LevelInfo, "recovered", slog.Int("logs", len(rec.Logs)), slog.Bool("clean", rec.Clean),
 			slog.Int64("replayed_bytes", rec.Bytes), slog.Int64("replayed_groups", rec.Groups), d.LogAttr())
 		// An additional directory that is empty (rec.Missing) says nothing about the last shutdown, so it
 		// does not make that shutdown unclean.
@@ -84,8 +88,8 @@ func (n *Node) finishRecovery() {
 		clean = clean && (rec.Clean || isEmptyExtraDir)
 		topics = append(topics, topicsOf(rec)...)
 	}
-	if n.phase != stopped {
-		n.phase = joining
+	if n.life.phase != stopped {
+		n.life.phase = joining
 		n.restoreCluster(recoveries[0], topics, clean)
 	}
 }
@@ -116,19 +120,19 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	// The controller runtime runs the metadata log and, on its Raft leader, the controller.
 	runtime, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.controllerOut)
 	if err != nil {
-		n.stop(fmt.Errorf("metadata log: %w", err))
+		n.life.stop(fmt.Errorf("metadata log: %w", err))
 		return
 	}
 	c.controller = runtime
-	if err := n.checkMetadataLoss(rec, topics); err != nil {
-		n.stop(err)
+	if err := c.checkMetadataLoss(rec, topics); err != nil {
+		n.life.stop(err)
 		return
 	}
-	n.updatePeers()
-	n.startMonitor(clean)
-	n.meters.quorum.Restored(n.Quorum().LastIndex())
+	c.updatePeers()
+	n.monitoring.start(&n.cfg, clean)
+	n.meters.quorum.Restored(c.quorum().LastIndex())
 	// The broker's registration needs the state of the data directories, so reportDirs comes first. Recovered
 	// then supplies the directory id and the corrupt logs, and lets the registration begin.
-	n.reportDirs()
+	c.reportDirs()
 	c.membership.Recovered(runtime.Directory(), n.dirs.CorruptLogs(), clean, n.env.Clock.Now(), &c.membershipOut)
 }

@@ -26,32 +26,32 @@ var (
 // that the cluster cannot have two histories. If the node's metadata has no topics, as after empty nodes
 // have bootstrapped a quorum, the node discards it and joins s at its next start. Any other metadata may
 // be newer than that of s, so only an operator may discard it.
-func (n *Node) leaveSupersededQuorum(s *quorum.Successor) {
-	if n.Image().PartitionCount() > 0 {
+func (c *cluster) leaveSupersededQuorum(s *quorum.Successor) {
+	if c.node.Image().PartitionCount() > 0 {
 		assert.Reached("broker: stopped by a recovered quorum")
-		n.stop(advice.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run `pawl recover quorum --rejoin --data-dir %s` and start again; "+
-			"if the recovery was a mistake, stop node %d first and start this node unchanged", ErrSuperseded, s.Node, n.cfg.DataDir, s.Node))
+		c.life.stop(advice.Errorf("%w, and node %d belongs to the new one; to join it and keep this node's partitions, run `pawl recover quorum --rejoin --data-dir %s` and start again; "+
+			"if the recovery was a mistake, stop node %d first and start this node unchanged", ErrSuperseded, s.Node, c.cfg.DataDir, s.Node))
 		return
 	}
 	assert.Reached("broker: quorum without topics given up for a recovered one")
-	n.log(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
+	c.node.Log(slog.LevelWarn, "leaving a metadata quorum without topics to join the recovered one", slog.Int("peer", int(s.Node)))
 	// Replace the metadata log with records that only name the recovered quorum, so that the next start joins
 	// it instead of bootstrapping another. stopIfQuorumLeft stops the node once they are saved.
-	n.phase = closing
-	n.cluster.joinRecords = s.JoinRecords()
-	n.env.Disk.Submit(job.SaveQuorum{Records: n.cluster.joinRecords, Replace: true})
+	c.life.phase = closing
+	c.joinRecords = s.JoinRecords()
+	c.node.Submit(job.SaveQuorum{Records: c.joinRecords, Replace: true})
 }
 
 // stopIfQuorumLeft handles a completed save of the metadata log. If it is the save that leaveSupersededQuorum
 // submitted, it stops the node and returns true.
-func (n *Node) stopIfQuorumLeft(save job.SaveQuorum, err error) bool {
-	if n.cluster.joinRecords == nil || !slices.EqualFunc(save.Records, n.cluster.joinRecords, bytes.Equal) {
+func (c *cluster) stopIfQuorumLeft(save job.SaveQuorum, err error) bool {
+	if c.joinRecords == nil || !slices.EqualFunc(save.Records, c.joinRecords, bytes.Equal) {
 		return false
 	}
 	if err != nil {
-		n.stop(fmt.Errorf("disk: %v: %w", save, err))
+		c.life.stop(fmt.Errorf("disk: %v: %w", save, err))
 	} else {
-		n.stop(ErrRestart)
+		c.life.stop(ErrRestart)
 	}
 	return true
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Hooks are the events that a component takes. Any may be nil.
@@ -49,6 +50,7 @@ type Node struct {
 	Handlers *api.Registry[func(Request)]
 
 	Now         func() clock.Instant
+	Wall        func() record.Timestamp
 	Moment      func() partition.Moment
 	Image       func() metadata.Image
 	BrokerEpoch func() metadata.BrokerEpoch
@@ -56,6 +58,8 @@ type Node struct {
 	Submit func(job.Job)
 	// Call sends a request to a node, which may be this one. Another node gets only its Body.
 	Call func(to metadata.NodeID, seq uint64, r wire.Request)
+	// SendOneWay sends a request that has no response to another node. A request to this node is dropped.
+	SendOneWay func(to metadata.NodeID, req kmsg.Request)
 	// CallController sends a request to the active controller, perhaps more than once. done is called later with the
 	// response, or with nil if there was none.
 	CallController func(req kmsg.Request, done func(kmsg.Response))
