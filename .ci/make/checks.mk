@@ -19,7 +19,7 @@ TAGS = azure,containers,interop,kerberos,monitoring,outages,s3,scale,soak,upgrad
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
-SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore drill checker/delay script migration scale measure scenario)
+SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore checker/delay script migration scale measure scenario)
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
 # The packages in which test-short does less than test-unit.

@@ -3,7 +3,6 @@ package script
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
-	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -37,8 +35,7 @@ type env struct {
 	*cluster.Cluster // nil before boot
 	conns            *kafka.Cluster
 
-	run   *cluster.Cluster
-	rng   *rand.Rand
+	parentRun
 	check string
 
 	formerLeaseEnd clock.Instant                  // leaseGrace after the last restart by maybeReload
@@ -58,8 +55,7 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.config.Nodes, e.config.Voters, e.config.Replication = nodes, min(voters, nodes), nodes
 	e.config.NetMicros, e.config.DiskMicros, e.config.JournalFileBytes = 300, 300, 8<<10
 	e.config.SnapshotEntries = cmp.Or(e.snapshotEntries, pick[int64](e.rng, 2, 5, 10_000))
-	e.Cluster = e.run.NewSeparate("a script's cluster", e.rng.Uint64(), e.config)
-	e.Kernel.Trace.PrintWith(&e.run.Kernel.Trace)
+	e.Cluster = e.newCluster("a script's cluster", e.config)
 	e.Settings, e.Unmodelled = settings, e.unmodelled
 	if e.hasObjectStore {
 		e.AddObjectStore()
@@ -98,12 +94,7 @@ func (fetcherSettings) Starting(_ *cluster.Machine, cfg *broker.Config) {
 }
 
 // connect returns new connections to all nodes.
-func (e *env) connect() *kafka.Cluster {
-	conns := driver.Connect(e.Cluster, 0, cluster.ClientHost(0), waitLimit)
-	conns.UseNewestVersions()
-	conns.DisableChecks()
-	return conns
-}
+func (e *env) connect() *kafka.Cluster { return connect(e.Cluster, waitLimit) }
 
 // require ends the script unless ok holds and no checker has failed.
 func (e *env) require(ok bool, format string, args ...any) {
@@ -190,8 +181,6 @@ func (e *env) replica(n node) partition.Glance {
 	return status
 }
 
-func (e *env) oneIn(n int) bool { return e.rng.IntN(n) == 0 }
-
 // anyNode draws a running node.
 func (e *env) anyNode() node {
 	return pick(e.rng, slices.DeleteFunc(e.NodeIDs(), func(n node) bool { return e.Machine(n).HeldDown })...)
@@ -205,10 +194,8 @@ func (e *env) kill(nodes ...node) {
 
 // stop shuts a node down or kills it.
 func (e *env) stop(n node) {
-	if m := e.Machine(n); !e.oneIn(3) {
-		m.HeldDown = true
-		m.Shutdown()
-		e.await("a node stops", func() bool { return m.Node == nil })
+	if !e.oneIn(3) {
+		e.await("a node stops", beginShutdown(e.Machine(n)))
 	}
 	e.kill(n)
 }

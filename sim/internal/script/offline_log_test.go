@@ -81,9 +81,7 @@ func TestUncleanElectionDoesNotOutrunARepair(t *testing.T) {
 		e.settle()
 		e.produce(acksAll, message{})
 		m := e.Machine(2)
-		m.HeldDown = true
-		m.Shutdown()
-		e.await("the node stops", func() bool { return m.Node == nil })
+		e.await("the node stops", beginShutdown(m))
 		files := m.Disk.Contents()
 		names := slices.Sorted(maps.Keys(files))
 		oldest := names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "logs/") && strings.HasSuffix(name, ".log") })]

@@ -103,9 +103,7 @@ func returnLateAfterCleanStop(e *env) {
 	}
 	e.powerOff(3, 4)
 	e.await("the others leave the ISR", func() bool { return len(e.partition().ISR) == 1 })
-	e.Machine(intact).HeldDown = true
-	e.Machine(intact).Shutdown()
-	e.await("the intact replica stops", func() bool { return e.Machine(intact).Node == nil })
+	e.await("the intact replica stops", beginShutdown(e.Machine(intact)))
 	e.start(3, 4)
 	hasLeader := func() bool { return !e.isLeaderless() }
 	e.never(15*time.Second, "a crashed replica leads", hasLeader)

@@ -3,11 +3,15 @@
 // A script is sequential code that draws its parameters, boots a small cluster of its own, and advances the simulation
 // whenever it waits. It has the only client and injects the only faults, so it can predict every response. The checkers
 // of replication and of the controller's decisions also watch that cluster.
+//
+// A drill is sequential code of the same kind, in which an operator makes mistakes and recovers from them; see drill.go.
 package script
 
 import (
 	"math/rand/v2"
+	"time"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/swarm"
@@ -89,7 +93,7 @@ func (s script) withServiceCheck() script {
 func (s script) run(run *cluster.Cluster) {
 	run.Count("script: " + s.check)
 	run.Kernel.Trace.Line("admin", "script: "+s.check)
-	e := &env{run: run, rng: run.Kernel.Stream("script"), check: s.check, config: swarm.Plain()}
+	e := &env{parentRun: parentRun{run, run.Kernel.Stream("script")}, check: s.check, config: swarm.Plain()}
 	defer func() {
 		//pawl:allow recover only the end of a script is caught
 		if r := recover(); r != nil && r != (ended{}) {
@@ -98,6 +102,36 @@ func (s script) run(run *cluster.Cluster) {
 		run.Absorb(e.Cluster, "a script's cluster")
 	}()
 	s.play(e)
+}
+
+// parentRun is the run that a script or a drill is a part of.
+type parentRun struct {
+	run *cluster.Cluster // the run's own cluster, which has the trace and the counters
+	rng *rand.Rand
+}
+
+// newCluster returns a separate cluster, whose trace is printed with the run's.
+func (p parentRun) newCluster(name string, cfg swarm.Config) *cluster.Cluster {
+	c := p.run.NewSeparate(name, p.rng.Uint64(), cfg)
+	c.Kernel.Trace.PrintWith(&p.run.Kernel.Trace)
+	return c
+}
+
+func (p parentRun) oneIn(n int) bool { return p.rng.IntN(n) == 0 }
+
+// connect returns new connections to all nodes of a cluster.
+func connect(c *cluster.Cluster, timeout time.Duration) *kafka.Cluster {
+	conns := driver.Connect(c, 0, cluster.ClientHost(0), timeout)
+	conns.UseNewestVersions()
+	conns.DisableChecks()
+	return conns
+}
+
+// beginShutdown shuts a node down, and keeps it from starting again.
+func beginShutdown(m *cluster.Machine) (hasStopped func() bool) {
+	m.HeldDown = true
+	m.Shutdown()
+	return func() bool { return m.Node == nil }
 }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

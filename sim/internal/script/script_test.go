@@ -113,9 +113,7 @@ func TestFollowerFetchesAsSoonAsItsRescueEnds(t *testing.T) {
 		e.configure(topic, "segment.bytes", "1024")
 		for i := range 6 {
 			if i == 3 {
-				e.Machine(2).HeldDown = true
-				e.Machine(2).Shutdown()
-				e.await("the follower stops", func() bool { return e.Machine(2).Node == nil })
+				e.await("the follower stops", beginShutdown(e.Machine(2)))
 			}
 			e.produce(acksAll, message{valueBytes: 600})
 		}

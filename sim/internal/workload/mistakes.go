@@ -1,12 +1,12 @@
 package workload
 
-import "github.com/pawlbroker/pawl/sim/internal/drill"
+import "github.com/pawlbroker/pawl/sim/internal/script"
 
 // operatorMistakes runs a drill, which has a cluster of its own. The run's cluster stands still meanwhile.
 func operatorMistakes(s *Set) hooks {
 	return hooks{verifyRestarted: func() {
 		if s.Config.Mistakes.Count > 0 && !s.Failed() {
-			drill.Run(s.Cluster)
+			script.RunDrill(s.Cluster)
 		}
 	}}
 }

@@ -1,4 +1,4 @@
-package drill
+package script
 
 // This file has the mistakes that involve pawl backup.
 
@@ -16,7 +16,7 @@ import (
 // restoreCluster restores all nodes between two backups. The adopted objects may end within a transaction.
 func restoreCluster(d *drill) {
 	disks, before := d.coldCopy(), d.newestBackup()
-	d.backUpOpen = d.sometimes()
+	d.backUpOpen = d.oneIn(2)
 	d.produce()
 	if d.backUpOpen = false; d.newestBackup() == before {
 		d.backUp()

@@ -1,14 +1,14 @@
-// Package drill simulates an operator who makes mistakes, and then follows the manual and the advice of health.
+package script
+
+// A drill simulates an operator who makes mistakes, and then follows the manual and the advice of health.
 //
-// The mistakes go beyond the fault model, where the replication checker's single history does not exist. A drill
-// therefore has a small cluster of its own, which package lastcopy checks. It is sequential code that advances the
-// simulation whenever it waits. After a violation time stands still, and every wait returns at once.
-package drill
+// The mistakes go beyond the fault model, where the replication checker's single history does not exist, so package
+// lastcopy checks a drill's cluster. Unlike a script, a drill does not end at a violation: time then stands still, and
+// every wait returns at once.
 
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -40,12 +40,11 @@ var mistakes = []struct {
 }
 
 type drill struct {
+	parentRun
 	*site // the cluster whose records are checked
 
-	run     *cluster.Cluster // the run's own cluster, which has the trace and the counters
-	rng     *rand.Rand
 	checker lastcopy.Checker
-	topics  []*topic
+	topics  []*drillTopic
 	store   *simstore.Store // of tiered topics
 	backups *simstore.Store
 	steps   []string // what the operator has done
@@ -55,9 +54,9 @@ type drill struct {
 	oneRecord  bool // a write has a single record
 }
 
-// Run runs the drill that a run's configuration asks for, and reports a violation to the run's checker.
-func Run(run *cluster.Cluster) {
-	d := &drill{run: run, rng: run.Kernel.Stream("drill")}
+// RunDrill runs the drill that a run's configuration asks for, and reports a violation to the run's checker.
+func RunDrill(run *cluster.Cluster) {
+	d := &drill{parentRun: parentRun{run, run.Kernel.Stream("drill")}}
 	nodes := pick[int64](d.rng, 1, 3)
 	var kinds []int64
 	for range run.Config.Mistakes.Count {
@@ -136,14 +135,9 @@ func (d *drill) destroy(change func()) {
 	}
 }
 
-// sometimes is true half of the time.
-func (d *drill) sometimes() bool { return d.rng.IntN(2) == 0 }
-
 func (d *drill) shuffledMachines() (machines []*cluster.Machine) {
 	for _, i := range d.rng.Perm(len(d.Machines)) {
 		machines = append(machines, d.Machines[i])
 	}
 	return machines
 }
-
-func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }

@@ -1,4 +1,4 @@
-package drill
+package script
 
 // This file has the mistakes with data directories.
 
@@ -24,13 +24,13 @@ func (d *drill) rollBack(disks []simdisk.Contents, count int) {
 	machines := d.shuffledMachines()
 	restored := machines[:count]
 	d.restoreDisks(disks, restored)
-	if count > len(machines)/2 && d.sometimes() {
+	if count > len(machines)/2 && d.oneIn(2) {
 		d.note("the restored nodes start first")
 		d.start(restored...)
 		d.produce()
 	}
 	d.start(machines...)
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.note("producers return early")
 		d.produce()
 	}
@@ -39,7 +39,7 @@ func (d *drill) rollBack(disks []simdisk.Contents, count int) {
 // restoreDisks stops all nodes, and replaces the files of some.
 func (d *drill) restoreDisks(disks []simdisk.Contents, machines []*cluster.Machine) {
 	order := d.shuffledMachines()
-	if d.sometimes() { // the last to stop is the first to be elected
+	if d.oneIn(2) { // the last to stop is the first to be elected
 		order = append(slices.DeleteFunc(order, func(m *cluster.Machine) bool { return m == machines[0] }), machines[0])
 	}
 	d.stopOrKill(order...)
@@ -58,7 +58,7 @@ func recoverFromStaleNode(d *drill) {
 	survivor, others := machines[0], machines[1:]
 	d.stopOrKill(survivor)
 	d.RunFor(2 * sessionTimeout)
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.note("the node misses a topic and a reassignment")
 		d.addTopic(fmt.Sprint("late-", len(d.topics)), 2, map[string]string{})
 		replicas := []int{others[0].Index, others[1].Index}
@@ -91,7 +91,7 @@ func (d *drill) empty(machines ...*cluster.Machine) {
 // startClone starts a cold backup on other machines, with the original's stores.
 func startClone(d *drill) {
 	disks := d.coldCopy()
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.produce()
 	}
 	d.RunFor(tailAge)
@@ -102,11 +102,11 @@ func startClone(d *drill) {
 			m.ReplaceFiles(0, disks[m.Index])
 		}
 		clone.start(clone.Machines...)
-		if d.sometimes() {
+		if d.oneIn(2) {
 			d.note("the clone has producers")
-			d.write(clone, &topic{name: tiered})
+			d.write(clone, &drillTopic{name: tiered})
 		}
-		if d.sometimes() {
+		if d.oneIn(2) {
 			d.note("the clone expires its records")
 			clone.expire(tiered)
 		}

@@ -1,4 +1,4 @@
-package drill
+package script
 
 // This file has the mistakes with the store of tiered topics.
 
@@ -19,7 +19,7 @@ func expireObjects(d *drill) {
 			d.store.Set(key, nil)
 		}
 	})
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.RunFor(noticeTime)
 	}
 	d.dropLocalCopies()
@@ -47,7 +47,7 @@ func (d *drill) someObjects() (keys []string) {
 // dropLocalCopies lowers the local retention, and may empty the caches.
 func (d *drill) dropLocalCopies() {
 	d.configure(tiered, map[string]string{"local.retention.bytes": "0"})
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.restart()
 	}
 }

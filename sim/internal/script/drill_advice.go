@@ -1,4 +1,4 @@
-package drill
+package script
 
 import (
 	"fmt"
@@ -137,7 +137,7 @@ func number(digits string) int64 {
 // chooseHistory ends a fork of the metadata in favor of either side.
 func chooseHistory(d *drill, _ health.Problem, groups []string) {
 	newer := d.Machine(metadata.NodeID(number(groups[0])))
-	if d.sometimes() {
+	if d.oneIn(2) {
 		d.note("the newer node's history is chosen")
 		d.recoverQuorum(newer, slices.DeleteFunc(d.shuffledMachines(), func(m *cluster.Machine) bool { return m == newer }))
 		return

@@ -1,4 +1,4 @@
-package drill
+package script
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/assert"
 )
 
-func run(t *testing.T, seed uint64, kind int) *cluster.Cluster {
+func playDrill(t *testing.T, seed uint64, kind int) *cluster.Cluster {
 	t.Helper()
 	cfg, err := swarm.Parse(fmt.Sprint("mistakes=1 mistake_kind=", kind))
 	if err != nil {
@@ -22,7 +22,7 @@ func run(t *testing.T, seed uint64, kind int) *cluster.Cluster {
 	c := cluster.New(seed, cfg)
 	assert.CountReached(c.Count)
 	defer assert.CountReached(nil)
-	Run(c)
+	RunDrill(c)
 	if v := c.Check.First(); v != nil {
 		t.Fatalf("seed %d, %v: %s: %s", seed, cfg, v.Check, v.Text)
 	}
@@ -36,14 +36,14 @@ func runUntil(t *testing.T, kind int, events ...string) {
 		if seed > 300 {
 			t.Fatalf("mistake %d never leads to %q", kind, events)
 		}
-		counts := run(t, seed, kind).Counts
+		counts := playDrill(t, seed, kind).Counts
 		events = slices.DeleteFunc(events, func(event string) bool { return counts[event] > 0 })
 	}
 }
 
 func TestEveryMistakeIsSurvived(t *testing.T) {
 	for i, mistake := range mistakes {
-		first, again := run(t, 1, i+1), run(t, 1, i+1)
+		first, again := playDrill(t, 1, i+1), playDrill(t, 1, i+1)
 		if first.Counts["drill: record acknowledged"] == 0 || first.Kernel.Trace.Sum() != again.Kernel.Trace.Sum() {
 			t.Errorf("%s: the drill has no records, or is not deterministic: %v", mistake.name, first.Counts)
 		}

@@ -1,4 +1,4 @@
-package drill
+package script
 
 // This file has the blocking requests of the operator and of the clients.
 

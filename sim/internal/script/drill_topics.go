@@ -1,4 +1,4 @@
-package drill
+package script
 
 import (
 	"errors"
@@ -25,7 +25,7 @@ const (
 // tailAge is a local retention that lets a cold backup have records that are uploaded right after it.
 const tailAge = 3 * time.Second
 
-type topic struct {
+type drillTopic struct {
 	name          string
 	transactional bool
 	aborted       []lastcopy.ID
@@ -46,7 +46,7 @@ func (d *drill) addTopic(name string, replicas int16, configs map[string]string)
 	configs["segment.bytes"] = pick(d.rng, "200", "400")
 	t := kafka.NewTopic{Name: name, Partitions: 1, Replication: min(replicas, int16(len(d.Machines))), Configs: configs}
 	d.command(anyNode, t.Request())
-	d.topics = append(d.topics, &topic{name: name, transactional: d.rng.IntN(3) == 0})
+	d.topics = append(d.topics, &drillTopic{name: name, transactional: d.rng.IntN(3) == 0})
 }
 
 // produce writes a few segments to each topic that accepts them, and leaves time for their upload.
@@ -63,7 +63,7 @@ func (d *drill) produce() {
 }
 
 // write produces records until one fails, and returns those that are acknowledged and, in a transaction, committed.
-func (d *drill) write(s *site, t *topic) (acknowledged []lastcopy.ID) {
+func (d *drill) write(s *site, t *drillTopic) (acknowledged []lastcopy.ID) {
 	options := record.Options{Transactional: t.transactional}
 	if t.transactional {
 		resp, err := s.send(metadata.TransactionState,

@@ -1,4 +1,4 @@
-package drill
+package script
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ func recoverRemote(d *drill) {
 		other.RunUntil(startLimit, func() bool { return hasKey(store, objstore.OwnerPrefix) })
 		other.mustSucceed("pawl recover remote", d.copyTopic(other, store))
 		other.RunFor(taskInterval)
-		written := d.write(other, &topic{name: tiered})
+		written := d.write(other, &drillTopic{name: tiered})
 		other.RunFor(noticeTime)
 		served, err := other.consume(tiered)
 		uploaded, _ := d.consumeBelow(tiered, log.End()) // followAdvice checks errors

@@ -1,4 +1,4 @@
-package drill
+package script
 
 import (
 	"slices"
@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	taskInterval   = 200 * time.Millisecond // of uploads, retention and compaction
-	sweepInterval  = time.Second
-	sessionTimeout = time.Second
-	recoveryWait   = 2 * time.Second
+	taskInterval      = 200 * time.Millisecond // of uploads, retention and compaction
+	sweepInterval     = time.Second
+	sessionTimeout    = time.Second
+	drillRecoveryWait = 2 * time.Second
 	// noticeTime is enough for a sweep, and for health to show its result.
 	noticeTime = 3 * sweepInterval
 	// startLimit is how long the operator waits for nodes to serve. A mistake may keep them from it.
-	startLimit = 5 * recoveryWait
+	startLimit = 5 * drillRecoveryWait
 )
 
 // A site is a cluster with a kernel and a network of its own, and the operator's connections to it.
@@ -39,10 +39,9 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 	cfg := swarm.Plain()
 	cfg.Nodes, cfg.Voters, cfg.Replication, cfg.MinISR = nodes, nodes, nodes, min(nodes, pick[int64](d.rng, 1, 2))
 	cfg.NetMicros, cfg.DiskMicros, cfg.JournalFileBytes, cfg.CheckpointBytes = 500, 500, 8<<10, 8<<10
-	cfg.SessionMillis, cfg.LagMillis, cfg.Timing.RecoveryWaitMillis = sessionTimeout.Milliseconds(), 1000, recoveryWait.Milliseconds()
-	s := &site{Cluster: d.run.NewSeparate("a cluster in which an operator makes mistakes", d.rng.Uint64(), cfg)}
+	cfg.SessionMillis, cfg.LagMillis, cfg.Timing.RecoveryWaitMillis = sessionTimeout.Milliseconds(), 1000, drillRecoveryWait.Milliseconds()
+	s := &site{Cluster: d.newCluster("a cluster in which an operator makes mistakes", cfg)}
 	s.Unmodelled = true
-	s.Kernel.Trace.PrintWith(&d.run.Kernel.Trace)
 	s.AddObjectStore()
 	s.Objects = store
 	s.Settings = append(s.Settings,
@@ -56,9 +55,7 @@ func (d *drill) newSite(nodes int64, store *simstore.Store) *site {
 		cluster.Setting("transaction.state.log.min.isr", cfg.MinISR),
 		cluster.Setting("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1000))
 	cluster.HoldDown(s.Machines...)
-	s.client = driver.New(s.Cluster, driver.Connect(s.Cluster, 0, cluster.ClientHost(0), requestTimeout))
-	s.client.Conns.UseNewestVersions()
-	s.client.Conns.DisableChecks()
+	s.client = driver.New(s.Cluster, connect(s.Cluster, requestTimeout))
 	s.client.Conns.FailFast()
 	return s
 }
@@ -93,9 +90,8 @@ func (s *site) start(machines ...*cluster.Machine) {
 // stop shuts nodes down, one after the other.
 func (s *site) stop(machines ...*cluster.Machine) {
 	for _, m := range machines {
-		m.HeldDown = true
-		m.Shutdown()
-		if !s.RunUntil(cluster.HealLimit, func() bool { return m.Node == nil }) {
+		hasStopped := beginShutdown(m)
+		if !s.RunUntil(cluster.HealLimit, hasStopped) {
 			s.Check.Violate(checkAdvice, "a node does not shut down: %s", m.Name)
 		}
 	}
