@@ -9,11 +9,12 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // noteLocalACL reports a grant or a denial that the source lacks, if it applies to something that the link has copied.
 // The source may have revoked it since an earlier link.
-func (s *syncer) noteLocalACL(a metadata.ACL, scope accessScope) {
+func (s *accessSync) noteLocalACL(a metadata.ACL, scope accessScope) {
 	applies := len(impact.Matching(a.ResourcePattern, scope.mirrored[a.Resource])) > 0 ||
 		a.Resource == kmsg.ACLResourceTypeTopic && len(impact.Matching(a.ResourcePattern, scope.released)) > 0 ||
 		a.Resource == kmsg.ACLResourceTypeTransactionalId && len(scope.ownTopics) == 0
@@ -28,7 +29,7 @@ func (s *syncer) noteLocalACL(a metadata.ACL, scope accessScope) {
 
 // noteDrift compares the ACLs that no longer follow the source: those of released topics and of excluded groups. A
 // difference blocks nothing, since it is normal to revoke a moved application's access to the source.
-func (s *syncer) noteDrift(onSource []metadata.ACL, scope accessScope) {
+func (s *accessSync) noteDrift(onSource []metadata.ACL, scope accessScope) {
 	const reason = "and the link no longer copies the ACLs of that name"
 	expanded := map[metadata.ACL]bool{}
 	for _, a := range onSource {
@@ -47,7 +48,7 @@ func (s *syncer) noteDrift(onSource []metadata.ACL, scope accessScope) {
 }
 
 // noteRemovals names the copies that an update removes, except those that the source's own pattern replaces.
-func (s *syncer) noteRemovals(removed, onSource []metadata.ACL) {
+func (s *accessSync) noteRemovals(removed, onSource []metadata.ACL) {
 	for _, a := range removed {
 		replaces := func(p metadata.ACL) bool {
 			return onName(p, a.Name) == a && len(impact.Matching(p.ResourcePattern, []string{a.Name})) > 0
@@ -61,7 +62,7 @@ func (s *syncer) noteRemovals(removed, onSource []metadata.ACL) {
 const removedHere = "is removed here, since the link no longer copies it"
 
 // noteEffects says whose access to this cluster's own topics and groups changes with Spec.AllAccess.
-func (s *syncer) noteEffects(added []metadata.ACL, scope accessScope) error {
+func (s *accessSync) noteEffects(added []metadata.ACL, scope accessScope) error {
 	if !s.spec.AllAccess {
 		return nil
 	}
@@ -82,4 +83,25 @@ func (s *syncer) noteEffects(added []metadata.ACL, scope accessScope) error {
 		s.note("--all-access", "%s", e)
 	}
 	return err
+}
+
+// noteUsers lists the source's SCRAM users who cannot log in here. Read permissions do not reveal their keys.
+func (s *accessSync) noteUsers() error {
+	if !s.source.mayDescribe || !s.source.supports(kmsg.DescribeUserSCRAMCredentials) {
+		return nil
+	}
+	resp, err := kclient.Send[*kmsg.DescribeUserSCRAMCredentialsResponse](s.source.Client, s.source.Node, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
+	if err != nil {
+		return err
+	}
+	for _, user := range resp.Results {
+		exists := slices.ContainsFunc(user.CredentialInfos, func(info kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo) bool {
+			_, ok := s.image.SCRAMCredential(user.User, metadata.SCRAMMechanism(info.Mechanism))
+			return ok
+		})
+		if !exists {
+			s.note("user "+user.User, "passwords cannot be copied: add those that you need with pawl user create")
+		}
+	}
+	return nil
 }

@@ -28,13 +28,13 @@ func covers(outer, inner metadata.ResourcePattern) bool {
 }
 
 // keepsPattern reports whether a prefix, or the name of a transactional id, is copied as it is.
-func (s *syncer) keepsPattern(a metadata.ACL, scope accessScope) bool {
+func (s *accessSync) keepsPattern(a metadata.ACL, scope accessScope) bool {
 	namesID := a.Resource == kmsg.ACLResourceTypeTransactionalId && isLiteral(a)
 	return (isPrefix(a.ResourcePattern) || namesID) && s.isConfined(a, scope)
 }
 
 // isConfined reports whether an ACL leaves alone what is this cluster's own, or no longer follows the source.
-func (s *syncer) isConfined(a metadata.ACL, scope accessScope) bool {
+func (s *accessSync) isConfined(a metadata.ACL, scope accessScope) bool {
 	matching := func(names []string) []string { return impact.Matching(a.ResourcePattern, names) }
 	onTopics := a.Resource == kmsg.ACLResourceTypeTopic
 	if onTopics && len(matching(internalTopics)) > 0 {
@@ -53,7 +53,7 @@ func (s *syncer) isConfined(a metadata.ACL, scope accessScope) bool {
 }
 
 // wasRevoked reports whether an operator has deleted the copy of an ACL on this cluster.
-func (s *syncer) wasRevoked(a metadata.ACL) bool {
+func (s *accessSync) wasRevoked(a metadata.ACL) bool {
 	return !s.image.ACLs().Contains(a) && s.wasDeletedHere(&metadata.ACLChange{ACL: a})
 }
 
@@ -69,7 +69,7 @@ func (scope accessScope) protectsOwn(a metadata.ACL) bool {
 }
 
 // keptGrants returns the patterns of the grants for which keepsPattern is true.
-func (s *syncer) keptGrants(acls []metadata.ACL, scope accessScope) (patterns []metadata.ResourcePattern) {
+func (s *accessSync) keptGrants(acls []metadata.ACL, scope accessScope) (patterns []metadata.ResourcePattern) {
 	for _, a := range acls {
 		if a.Permission == kmsg.ACLPermissionTypeAllow && s.keepsPattern(a, scope) {
 			patterns = append(patterns, a.ResourcePattern)
@@ -80,7 +80,7 @@ func (s *syncer) keptGrants(acls []metadata.ACL, scope accessScope) (patterns []
 
 // denialsWithinGrants returns the parts of a denial that overlap the kept grants. Without them, those grants would
 // allow more here than on the source.
-func (s *syncer) denialsWithinGrants(denial metadata.ACL, scope accessScope) (parts []metadata.ACL) {
+func (s *accessSync) denialsWithinGrants(denial metadata.ACL, scope accessScope) (parts []metadata.ACL) {
 	for _, grant := range scope.keptGrants {
 		part := denial
 		if covers(denial.ResourcePattern, grant) {

@@ -46,7 +46,7 @@ func (scope accessScope) retained(resource kmsg.ACLResourceType) []string {
 	return nil
 }
 
-func (s *syncer) topicScope() (scope accessScope) {
+func (s *syncRound) topicScope() (scope accessScope) {
 	topics := slices.DeleteFunc(sortedKeys(s.source.topics), func(name string) bool {
 		_, exists := s.image.Topic(name)
 		return exists || !s.wantsTopic(name) || s.image.Released(s.link.ID, name)
@@ -77,7 +77,7 @@ func (s *syncer) topicScope() (scope accessScope) {
 }
 
 // addOwnIDs finds the transactional ids whose producers may write to this cluster's own topics.
-func (s *syncer) addOwnIDs(scope *accessScope, acls []metadata.ACL) error {
+func (s *accessSync) addOwnIDs(scope *accessScope, acls []metadata.ACL) error {
 	isOnIDs := func(a metadata.ACL) bool { return a.Resource == kmsg.ACLResourceTypeTransactionalId }
 	if len(scope.ownTopics) == 0 || !slices.ContainsFunc(acls, isOnIDs) {
 		return nil
@@ -99,20 +99,9 @@ func (s *syncer) addOwnIDs(scope *accessScope, acls []metadata.ACL) error {
 	return nil
 }
 
-// coordinators returns the leaders of one of this cluster's internal topics.
-func (s *syncer) coordinators(topic string) (nodes []int32) {
-	if t, ok := s.image.Topic(topic); ok {
-		for p := range s.image.Partitions(t.ID) {
-			nodes = append(nodes, int32(p.Leader))
-		}
-	}
-	slices.Sort(nodes)
-	return slices.Compact(nodes)
-}
-
 // addGroups adds the selected groups that the source has, or names in an ACL, unless they are this cluster's own. A group
 // that has copied ACLs stays while it exists here, since the source forgets one that has moved. After an error it stays too.
-func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
+func (s *accessSync) addGroups(scope *accessScope, acls []metadata.ACL) error {
 	isOnGroups := func(a metadata.ACL) bool { return a.Resource == kmsg.ACLResourceTypeGroup }
 	hasAny := slices.ContainsFunc(acls, isOnGroups)
 	for a := range s.image.ACLs().All() {
@@ -167,7 +156,7 @@ func (s *syncer) addGroups(scope *accessScope, acls []metadata.ACL) error {
 
 // addGuarded sets scope.guarded: the groups that have begun to read this cluster's own topics too, and the transactional
 // ids whose literal grants outlive a pattern's denial. Removing a denial there would let a principal in unannounced.
-func (s *syncer) addGuarded(scope *accessScope) {
+func (s *accessSync) addGuarded(scope *accessScope) {
 	var ids []string
 	for a := range s.image.ACLs().All() {
 		if a.Resource == kmsg.ACLResourceTypeTransactionalId && isLiteral(*a) && s.isCopy(&metadata.ACLChange{ACL: *a}) {
@@ -183,7 +172,7 @@ func (s *syncer) addGuarded(scope *accessScope) {
 
 // addOrphans finds the mirrors whose topics the source has deleted or re-created. Its ACLs for such a name are about other
 // records, or were lost with the topic, so the mirror keeps its own. Spec.AllAccess copies the ACLs as they are.
-func (s *syncer) addOrphans(scope *accessScope) {
+func (s *accessSync) addOrphans(scope *accessScope) {
 	scope.orphans = map[string]bool{}
 	for t := range s.image.Mirrors(s.link.ID) {
 		if s.spec.AllAccess || !t.Mirror.ReadOnly() {
@@ -203,7 +192,7 @@ func (scope accessScope) isOfOrphan(a metadata.ACL) bool {
 }
 
 // findOwnGroups sets scope.ownGroups, and returns all of this cluster's groups.
-func (s *syncer) findOwnGroups(scope *accessScope) (existing map[string]*kclient.Group, err error) {
+func (s *accessSync) findOwnGroups(scope *accessScope) (existing map[string]*kclient.Group, err error) {
 	reader := groupReader{client: s.dest.Client, selects: func(string) bool { return true }, topics: map[[16]byte]string{}, names: map[string]bool{}}
 	for _, name := range scope.ownTopics {
 		t, _ := s.image.Topic(name)

@@ -21,7 +21,7 @@ func (s *syncer) scheduleBriefRounds(err error) {
 		s.memory.briefRounds--
 	default:
 		partitions := 0
-		for _, t := range s.followed {
+		for _, t := range s.topics.followed {
 			partitions += int(t.Partitions)
 		}
 		s.memory.briefRounds = min((partitions-1)/partitionsPerRound, maxBriefRounds)
@@ -29,7 +29,7 @@ func (s *syncer) scheduleBriefRounds(err error) {
 }
 
 // carryTopicNotes remembers the notes from an index on, which are about the topics' settings. A brief round repeats them.
-func (s *syncer) carryTopicNotes(from int) {
+func (s *topicSync) carryTopicNotes(from int) {
 	if s.brief {
 		s.plan.Notes = append(s.plan.Notes, s.memory.topicNotes...)
 	}

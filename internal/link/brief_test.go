@@ -27,7 +27,7 @@ func TestBriefRoundsFollowOnlyALargeRoundWithoutProblems(t *testing.T) {
 		"last of a link": {partitions: 9000, mode: finalSync},
 	} {
 		s := scriptedSyncer(nil, nil)
-		s.mode, s.followed, s.plan.Notes = c.mode, []*metadata.Topic{{Partitions: c.partitions}}, []Note{c.note}
+		s.mode, s.topics.followed, s.plan.Notes = c.mode, []*metadata.Topic{{Partitions: c.partitions}}, []Note{c.note}
 		if s.scheduleBriefRounds(c.err); s.memory.briefRounds != c.want {
 			t.Errorf("%s: %d brief rounds follow, want %d", name, s.memory.briefRounds, c.want)
 		}
@@ -35,15 +35,15 @@ func TestBriefRoundsFollowOnlyALargeRoundWithoutProblems(t *testing.T) {
 }
 
 func TestBriefRoundsKeepTheNotesOnSettings(t *testing.T) {
-	memory := &syncMemory{}
+	memory := &topicMemory{}
 	var want []Note
 	for i := range 3 {
 		s := scriptedSyncer(nil, nil)
-		s.memory, s.brief = memory, i > 0
+		s.topics.memory, s.brief = memory, i > 0
 		s.note("acl", "is not about a topic")
 		s.note(fmt.Sprint("topic ", i), "is tiered on the source")
 		want = append(want, s.plan.Notes[1])
-		if s.carryTopicNotes(1); !slices.Equal(mergeNotes(s.plan.Notes[1:]), want) {
+		if s.topics.carryTopicNotes(1); !slices.Equal(mergeNotes(s.plan.Notes[1:]), want) {
 			t.Errorf("round %d has the notes %v, want %v", i, s.plan.Notes[1:], want)
 		}
 	}

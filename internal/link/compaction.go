@@ -31,11 +31,11 @@ type pastCompaction struct {
 
 // findCompacted blocks on each mirror that is no longer compacted, and lacks a record that the source has. It continues
 // where the last round has stopped.
-func (s *syncer) findCompacted() (err error) {
+func (s *recordChecks) findCompacted(followed []*metadata.Topic) (err error) {
 	if s.mode == dryRun || s.brief {
 		return nil
 	}
-	both, all := s.followedPairs()
+	both, all := s.followedPairs(followed)
 	byTopic := kclient.GroupBy(all, func(p *pair) *metadata.Topic { return p.topic })
 	all = slices.Concat(where(byTopic, func(pairs []*pair) bool { return !both.config(pairs[0]).Compact })...)
 	known, current := s.memory.compactions, map[replicaVersion]*pastCompaction{}

@@ -81,7 +81,7 @@ func (s *session) searchKeys(pairs []*pair, searches map[*pair]*keySearch) {
 // awaitsSearch reports whether the mirror may have deleted keys, and a keySearch has yet to tell.
 func (cp checkpoint) awaitsSearch() bool { return cp.Holes > 0 && !cp.MissedTombstones }
 
-func (s *syncer) hasFindings(t *metadata.Topic) bool {
+func (s *recordChecks) hasFindings(t *metadata.Topic) bool {
 	for i := range t.Partitions {
 		if hasFindings(s.image.MirrorCheckpoint(t.ID, i).Data) {
 			return true
@@ -91,15 +91,15 @@ func (s *syncer) hasFindings(t *metadata.Topic) bool {
 }
 
 // findDeletedKeys continues the searches of the last periodic round, and stores their results.
-func (s *syncer) findDeletedKeys() (err error) {
+func (s *recordChecks) findDeletedKeys(followed []*metadata.Topic) (err error) {
 	if s.mode != periodicSync {
 		return nil
 	}
-	if !slices.ContainsFunc(s.followed, s.hasFindings) {
+	if !slices.ContainsFunc(followed, s.hasFindings) {
 		s.memory.searches = nil
 		return nil
 	}
-	both, all := s.followedPairs()
+	both, all := s.followedPairs(followed)
 	known, searches, tracked := s.memory.searches, map[*pair]*keySearch{}, 0
 	s.memory.searches = map[partitionKey]*keySearch{}
 	keyOfPair := func(p *pair) partitionKey {

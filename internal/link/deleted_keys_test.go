@@ -121,8 +121,8 @@ func TestRoundsStoreTheResultOfAKeySearch(t *testing.T) {
 		s.env, s.image = New(Env{Runtime: kclient.Immediate{}, Log: slog.New(slog.DiscardHandler), Image: func() metadata.Image { return image }}).env, image
 		s.source.Transport, s.dest.Transport = namedLog{"2:" + last, nil}, namedLog{"0:a=1,," + last, &stored}
 		mirror, _ := image.Topic("t")
-		s.followed = []*metadata.Topic{mirror}
-		err := cmp.Or(s.findDeletedKeys(), s.findDeletedKeys())
+		followed := []*metadata.Topic{mirror}
+		err := cmp.Or(s.records.findDeletedKeys(followed), s.records.findDeletedKeys(followed))
 		if err != nil || stored == "" || strings.Contains(stored, "holes") || strings.Contains(stored, "missed_tombstones") != deleted {
 			t.Errorf("%s: stored %q, %v", last, stored, err)
 		}

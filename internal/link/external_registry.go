@@ -27,7 +27,7 @@ const externalRegistryTopic = "_schemas"
 
 // checkExternalRegistry blocks a promotion until this cluster has every version of a separate registry, with its id.
 // Periodic rounds check that too whenever either registry has changed, since a failover has no last round.
-func (s *syncer) checkExternalRegistry() error {
+func (s *schemaSync) checkExternalRegistry() error {
 	remedy := "copy them with pawl schema import"
 	if !s.watching {
 		remedy += advice.Sprintf(", or keep that registry and run `pawl link update %s --skip %s`", s.link.Name, strings.Join(append([]string{partSchemas}, s.spec.Skip...), ","))
@@ -53,7 +53,7 @@ func (s *syncer) checkExternalRegistry() error {
 	return err
 }
 
-func (s *syncer) compareExternalRegistry(advice string) error {
+func (s *schemaSync) compareExternalRegistry(advice string) error {
 	topics, err := s.source.topicsAt(s.source.Node, externalRegistryTopic)
 	topic := topics[externalRegistryTopic]
 	switch {
@@ -94,7 +94,7 @@ func (s *syncer) compareExternalRegistry(advice string) error {
 }
 
 // reserveID makes the registry issue only higher ids. Records may have an id even if its schema was permanently deleted.
-func (s *syncer) reserveID(id int32) error {
+func (s *schemaSync) reserveID(id int32) error {
 	if id <= 0 || s.mode == dryRun {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (d *schemaDiff) setDeleted(subject string, version int32, onSource bool) {
 func withoutSpace(text string) string { return strings.Join(strings.Fields(text), "") }
 
 // readPartition visits the committed records of a partition of the source.
-func (s *syncer) readPartition(route kclient.Route, visit func(key, value []byte) error) error {
+func (s *schemaSync) readPartition(route kclient.Route, visit func(key, value []byte) error) error {
 	starts, startErr := s.source.ListOffsets([]kclient.Route{route}, queryStart)
 	ends, endErr := s.source.ListOffsets([]kclient.Route{route}, queryStable)
 	if err := cmp.Or(startErr, endErr, checkOffset(starts[0].Offset), checkOffset(ends[0].Offset)); err != nil {

@@ -18,7 +18,7 @@ import (
 const probeSuffix = "-pawl-link-probe"
 
 // findHiddenTopics reports the selected topics that the link may not describe, and patterns without a match.
-func (s *syncer) findHiddenTopics() error {
+func (s *topicSync) findHiddenTopics() error {
 	// Only this list has the topics that ACLs hide.
 	names, err := s.source.ListResources(kmsg.ConfigResourceTypeTopic)
 	if isUnavailable(err) {
@@ -52,7 +52,7 @@ func (s *syncer) findHiddenTopics() error {
 
 // guessHiddenTopics blocks unless the link may describe a made-up name within each pattern, and within each prefix that
 // an ACL denies. It returns the names in literal ACLs.
-func (s *syncer) guessHiddenTopics() (names []string, err error) {
+func (s *topicSync) guessHiddenTopics() (names []string, err error) {
 	acls, _, err := clustermeta.ReadACLs(s.source.Admin)
 	if err != nil && !isUnavailable(err) {
 		return nil, err
@@ -87,7 +87,7 @@ func (s *syncer) guessHiddenTopics() (names []string, err error) {
 }
 
 // findHiddenGroups blocks unless the source lists all groups, or the link may describe a name within each pattern.
-func (s *syncer) findHiddenGroups() error {
+func (s *groupSync) findHiddenGroups() error {
 	if s.source.mayDescribe {
 		return nil
 	}

@@ -30,8 +30,11 @@ var clientVisibleSettings = []string{
 // pluginSettings name Java classes that change what a broker accepts.
 var pluginSettings = []string{"alter.config.policy.class.name", "client.quota.callback.class", "create.topic.policy.class.name"}
 
+// preflight is the part of a syncer that only a dry run uses.
+type preflight struct{ *syncRound }
+
 // inspect ends a dry run with the checks that other rounds leave out.
-func (s *syncer) inspect() error {
+func (s *preflight) inspect() error {
 	if s.source.topics[metadata.TransactionState] != nil {
 		s.note("transactions", "only committed records are copied: producers must finish their transactions on the source, and restart here")
 	}
@@ -40,7 +43,7 @@ func (s *syncer) inspect() error {
 
 const missingRead = "missing permission Read: grant it on the source, or use --exclude-topic"
 
-func (s *syncer) inspectBrokers() error {
+func (s *preflight) inspectBrokers() error {
 	source, err := brokerSettings(s.source.Admin, slices.Concat(clientVisibleSettings, pluginSettings))
 	if isRejected(err) {
 		s.note("brokers", "their settings are not compared: %v", err)
@@ -59,7 +62,7 @@ func (s *syncer) inspectBrokers() error {
 
 // inspectRecords fetches the oldest batch of each partition, for as long as time and the rate allow. That finds a missing
 // permission and an old message format.
-func (s *syncer) inspectRecords() error {
+func (s *preflight) inspectRecords() error {
 	var routes []kclient.Route
 	for _, t := range s.plan.Topics {
 		for i := range int32(t.Partitions) {
@@ -93,7 +96,7 @@ func (s *syncer) inspectRecords() error {
 	})
 }
 
-func (s *syncer) probe(r kclient.Route, start kclient.ListedOffset) (bytes int, _ error) {
+func (s *preflight) probe(r kclient.Route, start kclient.ListedOffset) (bytes int, _ error) {
 	if start.Err != nil {
 		return 0, start.Err
 	}

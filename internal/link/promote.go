@@ -252,7 +252,7 @@ func (p *promoter) run(r *runner) error {
 	change := linkwire.Change{Action: linkwire.Promote, Fence: linkwire.FenceFor(l), Whole: p.whole}
 	round := newSyncer(p.env, l, p.spec, &r.memory, p.source, p.fenced(change.Fence))
 	notes, err := round.final(p.topics, p.whole)
-	p.result.Permanent = round.lacksAuthorizer
+	p.result.Permanent = round.access.lacksAuthorizer
 	for _, n := range notes {
 		if n.Blocking && !n.Late { // an earlier promotion cannot be undone
 			p.block("%v", n)
@@ -287,7 +287,7 @@ func (p *promoter) run(r *runner) error {
 	p.noteRecentWrites()
 	if !p.blocked() && !p.dryRun && len(healthy(p.pairs)) == len(p.pairs) {
 		for _, pair := range p.pairs {
-			pair.checkpoint.Final = &finalState{pair.sourceEnd, newOffsetFilter(round.positions[pair.mirror.TopicPartition])}
+			pair.checkpoint.Final = &finalState{pair.sourceEnd, newOffsetFilter(round.groups.positions[pair.mirror.TopicPartition])}
 		}
 		p.saveCheckpoints(p.pairs)
 	}

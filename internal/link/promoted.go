@@ -108,7 +108,7 @@ func (s *syncer) watchPromoted() error {
 				s.spec.ReadAdvice(r.TopicPartition, int64(end)))
 		}
 	}
-	err = cmp.Or(err, s.watchHidden(unlisted), s.optional(partGroups, "Describe on the groups", func() error { return s.watchGroups(topics, states) }))
+	err = cmp.Or(err, s.topics.watchHidden(unlisted), s.optional(partGroups, "Describe on the groups", func() error { return s.groups.watchGroups(topics, states) }))
 	if s.link.State != metadata.LinkStopped { // otherwise the link still copies topics and schemas
 		return err
 	}
@@ -117,7 +117,7 @@ func (s *syncer) watchPromoted() error {
 			s.block("topic "+name, "has appeared on the source since the promotion, and is not copied: a new link with --topic can do that")
 		}
 	}
-	return cmp.Or(err, s.findHiddenTopics(), s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas))
+	return cmp.Or(err, s.topics.findHiddenTopics(), s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.schemas.syncSchemas))
 }
 
 // ReadAdvice tells how to read a partition of the source from an offset on.
@@ -127,7 +127,7 @@ func (s Spec) ReadAdvice(p kclient.TopicPartition, from int64) string {
 }
 
 // watchHidden tells the topics that the source's ACLs hide from those that it has deleted, which is no loss.
-func (s *syncer) watchHidden(unlisted []string) error {
+func (s *topicSync) watchHidden(unlisted []string) error {
 	if len(unlisted) == 0 {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (s *syncer) watchHidden(unlisted []string) error {
 	return err
 }
 
-func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
+func (s *groupSync) watchGroups(topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
 	groups, err := s.sourceGroups(topics)
 	if s.mode == dryRun { // too costly for every round, and the commit raises the alert
 		err = cmp.Or(err, s.findPendingOffsets(groups, topics))
@@ -164,7 +164,7 @@ func (s *syncer) watchGroups(topics []*metadata.Topic, states map[kclient.TopicP
 
 // findLostOffsets blocks on an offset that an earlier promotion has copied, and that is gone here. It is too late to
 // block once the group has members.
-func (s *syncer) findLostOffsets(groups []*kclient.Group, topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
+func (s *groupSync) findLostOffsets(groups []*kclient.Group, topics []*metadata.Topic, states map[kclient.TopicPartition]*finalState) error {
 	localGroups, err := s.localGroups(topics)
 	hasMembers := map[string]bool{}
 	for _, g := range localGroups {
@@ -194,7 +194,7 @@ func (s *syncer) findLostOffsets(groups []*kclient.Group, topics []*metadata.Top
 }
 
 // watchSchemas compares the registries after a promotion, when both may have given out the same ids and versions.
-func (s *syncer) watchSchemas(source, local registry.Snapshot) {
+func (s *schemaSync) watchSchemas(source, local registry.Snapshot) {
 	byID := func(snapshot registry.Snapshot) map[int32]registrywire.Schema {
 		schemas := map[int32]registrywire.Schema{}
 		for _, entry := range snapshot.Schemas {

@@ -110,25 +110,12 @@ type startCheck struct {
 	retentionMillis, retentionBytes int64
 }
 
-// followedPairs returns the partitions of the followed mirrors, and a session on the round's connections.
-func (s *syncer) followedPairs() (both *session, pairs []*pair) {
-	both = &session{env: s.env, link: s.link, spec: s.spec, source: s.source.Client, dest: s.dest.Client}
-	for _, t := range s.followed {
-		for partition := range s.image.Partitions(t.ID) {
-			p := newPair(t, partition)
-			p.source = endpoint{s.source.topics[t.Name].Route(partition.Index), record.NoEpoch}
-			pairs = append(pairs, p)
-		}
-	}
-	return both, pairs
-}
-
 // findLostStarts runs checkStarts in a periodic round, which remembers the results, since they may take a fetch.
-func (s *syncer) findLostStarts() (err error) {
+func (s *recordChecks) findLostStarts(followed []*metadata.Topic) (err error) {
 	if s.mode != periodicSync || s.brief {
 		return nil
 	}
-	both, pairs := s.followedPairs()
+	both, pairs := s.followedPairs(followed)
 	both.loadStarts(pairs)
 	checks, known := map[*pair]startCheck{}, s.memory.lostStarts
 	s.memory.lostStarts = map[startCheck]bool{}

@@ -9,9 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
 	"github.com/pawlbroker/pawl/internal/impact"
 	"github.com/pawlbroker/pawl/internal/kclient"
@@ -50,56 +48,44 @@ const (
 type syncMemory struct {
 	// failures selects the source's broker. Rounds stay with one, so that its metadata never goes back.
 	failures int
-	schemas  registryEnds // when the registries were last found equal
-	// offsets has the groups' offsets on the source, each with the time when it was first read.
-	offsets     map[groupPartition]offsetSince
-	renewAt     clock.Instant // when the copied offsets must be written again, so that they do not expire
-	lostStarts  map[startCheck]bool
-	compactions map[replicaVersion]*pastCompaction
-	searches    map[partitionKey]*keySearch
-	// briefRounds is how many brief rounds follow, and topicNotes what they repeat of the earlier ones.
+	// briefRounds is how many brief rounds follow.
 	briefRounds int
-	topicNotes  []Note
-	// externalNotes is the result of comparing with a separate registry at externalSchemas.
-	externalSchemas registryEnds
-	externalNotes   []Note
+
+	topicMemory
+	groupMemory
+	schemaMemory
+	recordMemory
 }
 
-// syncer is one round of copying everything but records: it compares the source with the node's metadata, and changes
-// what differs. The dry run and the promotion are rounds too, so all three report the same problems.
+// syncer runs one round of copying everything but records. Each of its parts compares one kind of resource on the source
+// with the node's metadata, and changes what differs. The dry run and the promotion are rounds too, so all three report the
+// same problems.
 type syncer struct {
-	env    Env
-	link   *metadata.Link
-	spec   Spec
+	syncRound
 	memory *syncMemory
-	mode   syncMode
-	brief  bool // see brief.go
-	// only has the topics of a promotion by topic, and is otherwise nil.
-	only   map[string]bool
-	source *sourceView
-	dest   kclient.Admin // fenced, except in a dry run
-	image  metadata.Image
 
-	selectsTopic, selectsGroup func(name string) bool
-	destSettings               map[string]string // of this broker
-	// lacksDenials keeps the round from creating mirrors, which the source's denials might have to protect.
-	lacksDenials    bool
-	lacksAuthorizer bool // the source has ACLs, and only a restart can make this cluster enforce them
-	renews          bool // the round writes unchanged offsets too
-	// followed has the mirrors whose topics the round has found on the source.
-	followed []*metadata.Topic
-	// positions has the groups' offsets at the end of a final round.
-	positions map[kclient.TopicPartition][]position
-	watching  bool // the round is in watchPromoted
-	plan      Plan // Env.Lock guards its notes
+	access    accessSync
+	schemas   schemaSync
+	topics    topicSync
+	groups    groupSync
+	quotas    quotaSync
+	records   recordChecks
+	preflight preflight
 }
 
 func newSyncer(env Env, l *metadata.Link, spec Spec, memory *syncMemory, source, dest *kclient.Client) *syncer {
-	return &syncer{
-		env: env, link: l, spec: spec, memory: memory,
+	s := &syncer{memory: memory, syncRound: syncRound{
+		env: env, link: l, spec: spec,
 		source: &sourceView{Admin: kclient.Admin{Client: source}}, dest: kclient.Admin{Client: dest, Node: int32(env.Node)},
 		selectsTopic: selector(spec.Topics, spec.ExcludeTopics), selectsGroup: selector(spec.Groups, spec.ExcludeGroups),
-	}
+	}}
+	r := &s.syncRound
+	s.access, s.quotas, s.preflight = accessSync{syncRound: r}, quotaSync{r}, preflight{r}
+	s.schemas = schemaSync{r, &memory.schemaMemory}
+	s.topics = topicSync{syncRound: r, settings: settingSync{r}, access: &s.access, memory: &memory.topicMemory}
+	s.groups = groupSync{syncRound: r, settings: settingSync{r}, memory: &memory.groupMemory}
+	s.records = recordChecks{r, &memory.recordMemory}
+	return s
 }
 
 // round runs the round. After an error the notes may be incomplete, and a change may still take effect.
@@ -109,23 +95,12 @@ func (s *syncer) round() ([]Note, error) {
 		err = s.watchPromoted()
 	} else if err == nil {
 		s.brief = s.mode == periodicSync && s.memory.briefRounds > 0
-		err = cmp.Or( // each runs, whether or not the others fail
-			s.optional(partACLs, "Describe on the cluster", s.syncACLs),
-			s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.syncSchemas),
-			s.syncTopics(),
-			s.optional(partGroups, "Describe on the groups", s.syncGroups),
-			s.optional(partQuotas, "DescribeConfigs on the cluster", s.syncQuotas),
-			s.noteUsers(),
-			s.findLostStarts(),
-			s.findCompacted(),
-			s.findDeletedKeys(),
-			s.watchPromoted(),
-		)
+		err = s.syncResources()
 		if err == nil && s.only == nil {
-			err = s.findHiddenTopics()
+			err = s.topics.findHiddenTopics()
 		}
 		if err == nil && s.mode == dryRun {
-			err = s.inspect()
+			err = s.preflight.inspect()
 		}
 	}
 	if failed, ok := errors.AsType[*kclient.RequestError](err); ok && failed.Node == s.source.Node || s.source.topics == nil {
@@ -134,6 +109,23 @@ func (s *syncer) round() ([]Note, error) {
 	s.plan.Notes = mergeNotes(s.plan.Notes)
 	s.scheduleBriefRounds(err)
 	return s.plan.Notes, err
+}
+
+// syncResources runs each part, whether or not the others fail, and returns the first error.
+func (s *syncer) syncResources() error {
+	aclErr := s.optional(partACLs, "Describe on the cluster", s.access.syncACLs)
+	schemaErr := s.optional(partSchemas, "Read on topic "+metadata.Schemas, s.schemas.syncSchemas)
+	topicErr := s.topics.syncTopics()
+	followed := s.topics.followed
+	return cmp.Or(aclErr, schemaErr, topicErr,
+		s.optional(partGroups, "Describe on the groups", func() error { return s.groups.syncGroups(followed) }),
+		s.optional(partQuotas, "DescribeConfigs on the cluster", s.quotas.syncQuotas),
+		s.access.noteUsers(),
+		s.records.findLostStarts(followed),
+		s.records.findCompacted(followed),
+		s.records.findDeletedKeys(followed),
+		s.watchPromoted(),
+	)
 }
 
 // final runs the round before the promotion of mirrors that have all the source's records.
@@ -172,50 +164,6 @@ func (s *syncer) begin() (err error) {
 	}
 	s.destSettings, err = brokerSettings(s.dest, names)
 	return err
-}
-
-// optional copies a part unless the spec skips it. permission is what the part needs on the source.
-func (s *syncer) optional(part, permission string, copyPart func() error) error {
-	if slices.Contains(s.spec.Skip, part) {
-		return nil
-	}
-	switch err := copyPart(); {
-	case isDenied(err):
-		s.block(part, "missing permission %s: grant it on the source, or use --skip %s", permission, part)
-	case err != nil:
-		return fmt.Errorf("copy the %s: %w", part, err)
-	}
-	return nil
-}
-
-func (s *syncer) note(subject, format string, args ...any) {
-	s.addNote(Note{Subject: subject, Text: advice.Sprintf(format, args...)})
-}
-
-func (s *syncer) block(subject, format string, args ...any) {
-	s.addNote(Note{Subject: subject, Text: advice.Sprintf(format, args...), Blocking: true})
-}
-
-// blockPromotion is block for what does not prevent the link's creation.
-func (s *syncer) blockPromotion(subject, format string, args ...any) {
-	if s.mode == dryRun && !s.watching {
-		s.note(subject, "blocks the promotion: "+format, args...)
-	} else {
-		s.block(subject, format, args...)
-	}
-}
-
-func (s *syncer) addNote(n Note) {
-	n.Late = n.Blocking && s.watching
-	s.record(n)
-}
-
-// record is addNote for a note that is never late.
-func (s *syncer) record(n Note) {
-	n.Subject, n.Text = fmt.Sprintf("%.500s", n.Subject), fmt.Sprintf("%.1000s", n.Text)
-	s.env.Lock()
-	defer s.env.Unlock()
-	s.plan.Notes = append(s.plan.Notes, n)
 }
 
 // mergeNotes sorts notes, with the blocking ones first, and bounds their number. It omits the commonest.

@@ -21,9 +21,17 @@ const (
 	allowEveryoneSetting = "allow.everyone.if.no.acl.found"
 )
 
+// accessSync is the part of a syncer that copies ACLs.
+type accessSync struct {
+	*syncRound
+	// lacksDenials keeps the round from creating mirrors, which the source's denials might have to protect.
+	lacksDenials    bool
+	lacksAuthorizer bool // the source has ACLs, and only a restart can make this cluster enforce them
+}
+
 // syncACLs adds denials first and removes them last, so that an interrupted round grants nothing that neither the old nor
 // the new ACLs do.
-func (s *syncer) syncACLs() error {
+func (s *accessSync) syncACLs() error {
 	acls, enforced, err := clustermeta.ReadACLs(s.source.Admin)
 	s.lacksDenials = err != nil && s.mode != dryRun
 	switch {
@@ -107,21 +115,15 @@ func isLiteral(a metadata.ACL) bool {
 	return a.Pattern == kmsg.ACLResourcePatternTypeLiteral && a.Name != "*"
 }
 
-func (s *syncer) isOfReleasedTopic(a metadata.ACL) bool {
+func (s *accessSync) isOfReleasedTopic(a metadata.ACL) bool {
 	return a.Resource == kmsg.ACLResourceTypeTopic && isLiteral(a) && s.image.Released(s.link.ID, a.Name)
 }
 
 // isOfExcludedGroup reports whether an ACL is a copy for a group that the link no longer selects. It stays, since the
 // group's application may have moved here, unless the group reads this cluster's own topics.
-func (s *syncer) isOfExcludedGroup(a metadata.ACL, scope accessScope) bool {
+func (s *accessSync) isOfExcludedGroup(a metadata.ACL, scope accessScope) bool {
 	return a.Resource == kmsg.ACLResourceTypeGroup && isLiteral(a) && !s.spec.AllAccess && !s.selectsGroup(a.Name) &&
 		!scope.ownGroups[a.Name] && s.isCopy(&metadata.ACLChange{ACL: a})
-}
-
-// wasDeletedHere reports whether a client has deleted an ACL or a quota that this cluster lacks.
-func (s *syncer) wasDeletedHere(entry metadata.Record) bool {
-	l, ok := s.image.LinkByID(s.image.Owner(entry))
-	return ok && l.State != metadata.LinkStopped
 }
 
 func aclSubject(a metadata.ACL) string {
@@ -142,12 +144,12 @@ func onName(a metadata.ACL, name string) metadata.ACL {
 }
 
 // isLocal reports whether this cluster has an ACL that is not the link's.
-func (s *syncer) isLocal(a metadata.ACL) bool {
+func (s *accessSync) isLocal(a metadata.ACL) bool {
 	return s.image.ACLs().Contains(a) && !s.isCopy(&metadata.ACLChange{ACL: a})
 }
 
 // copiesOf returns the ACLs that stand for one of the source's. Its administrators get no say over this cluster itself.
-func (s *syncer) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.ACL) {
+func (s *accessSync) copiesOf(a metadata.ACL, scope accessScope) (copies []metadata.ACL) {
 	isCopied := s.image.ACLs().Contains(a) && s.isCopy(&metadata.ACLChange{ACL: a})
 	switch {
 	case a.Resource == kmsg.ACLResourceTypeCluster:

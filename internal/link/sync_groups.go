@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/advice"
 	"github.com/pawlbroker/pawl/internal/clustermeta"
@@ -20,8 +21,26 @@ import (
 
 const offsetRetentionSetting = "offsets.retention.minutes"
 
+// groupSync is the part of a syncer that copies groups.
+type groupSync struct {
+	*syncRound
+	settings settingSync
+	memory   *groupMemory
+	followed []*metadata.Topic // the argument of syncGroups
+	renews   bool              // the round writes unchanged offsets too
+	// positions has the groups' offsets at the end of a final round.
+	positions map[kclient.TopicPartition][]position
+}
+
+type groupMemory struct {
+	// offsets has the groups' offsets on the source, each with the time when it was first read.
+	offsets map[groupPartition]offsetSince
+	renewAt clock.Instant // when the copied offsets must be written again, so that they do not expire
+}
+
 // syncGroups copies the groups' settings, and their offsets in the followed mirrors.
-func (s *syncer) syncGroups() error {
+func (s *groupSync) syncGroups(followed []*metadata.Topic) error {
+	s.followed = followed
 	// The ends come first: what a share group has finished later includes everything below them.
 	ends, endsErr := s.mirrorEnds()
 	groups, listErr := s.sourceGroups(s.followed)
@@ -75,7 +94,7 @@ func (s *syncer) syncGroups() error {
 
 // noteLocalOffsets reports the offsets in mirrors that the source lacks. Without members, the group may be from a trial
 // read, and would skip records. That prevents a promotion, but raises no alert, since a standby may have readers of its own.
-func (s *syncer) noteLocalOffsets(groups, local []*kclient.Group) {
+func (s *groupSync) noteLocalOffsets(groups, local []*kclient.Group) {
 	onSource, unread := offsetsByGroup(groups), map[string]bool{}
 	for _, g := range groups {
 		unread[g.ID] = g.Offsets.FirstErr() != nil
@@ -102,7 +121,7 @@ type mirrorEnd struct {
 }
 
 // mirrorEnds omits the partitions that fail.
-func (s *syncer) mirrorEnds() (map[kclient.TopicPartition]mirrorEnd, error) {
+func (s *groupSync) mirrorEnds() (map[kclient.TopicPartition]mirrorEnd, error) {
 	var routes []kclient.Route
 	for _, t := range s.followed {
 		for p := range s.image.Partitions(t.ID) {
@@ -120,7 +139,7 @@ func (s *syncer) mirrorEnds() (map[kclient.TopicPartition]mirrorEnd, error) {
 }
 
 // sourceGroups returns the selected groups with their offsets in some topics. After an error, some may be missing.
-func (s *syncer) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
+func (s *groupSync) sourceGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
 	reader := groupReader{client: s.source.Client, selects: s.selectsGroup, topics: map[[16]byte]string{}, names: map[string]bool{}, stable: s.mode == finalSync}
 	reader.singly = s.source.MaxVersions[kmsg.OffsetFetch] < firstBatchedOffsetFetch
 	for _, t := range topics {
@@ -164,7 +183,7 @@ func offsetsByGroup(groups []*kclient.Group) map[string]offsetTable {
 	return tables
 }
 
-func (s *syncer) localReader(topics []*metadata.Topic) groupReader {
+func (s *groupSync) localReader(topics []*metadata.Topic) groupReader {
 	reader := groupReader{client: s.dest.Client, selects: s.selectsGroup, topics: map[[16]byte]string{}, names: map[string]bool{}}
 	for _, t := range topics {
 		reader.topics[t.ID], reader.names[t.Name] = t.Name, true
@@ -173,7 +192,7 @@ func (s *syncer) localReader(topics []*metadata.Topic) groupReader {
 }
 
 // localGroups returns the groups on the destination. A missing offset is only written again, so only a promotion needs all.
-func (s *syncer) localGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
+func (s *groupSync) localGroups(topics []*metadata.Topic) ([]*kclient.Group, error) {
 	var coordinators []int32
 	if t, ok := s.image.Topic(metadata.ConsumerOffsets); ok && s.mode != dryRun {
 		for p := range s.image.Partitions(t.ID) {
@@ -185,7 +204,7 @@ func (s *syncer) localGroups(topics []*metadata.Topic) ([]*kclient.Group, error)
 }
 
 // positionOf returns where a group of the source continues in a mirror with the given end.
-func (s *syncer) positionOf(g *kclient.Group, o kclient.GroupOffset, end int64) position {
+func (s *groupSync) positionOf(g *kclient.Group, o kclient.GroupOffset, end int64) position {
 	if g.Type == kclient.Share && o.ShareLag == 0 && !s.source.isPawl() { // Kafka's start offset trails its lag
 		return position{g.ID, end}
 	}
@@ -194,7 +213,7 @@ func (s *syncer) positionOf(g *kclient.Group, o kclient.GroupOffset, end int64) 
 
 // copyOffsets writes the offsets that differ. The final round writes all, which fences delayed commits. So does one
 // that renews them: the group has no members here, so they would expire while its members keep them on the source.
-func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclient.TopicPartition]mirrorEnd) error {
+func (s *groupSync) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclient.TopicPartition]mirrorEnd) error {
 	var changed []kclient.GroupOffset
 	for _, o := range g.Offsets.Offsets {
 		end, ok := ends[o.TopicPartition]
@@ -219,7 +238,7 @@ func (s *syncer) copyOffsets(g *kclient.Group, local offsetTable, ends map[kclie
 	return s.writeOffsets(g, changed)
 }
 
-func (s *syncer) writeOffsets(g *kclient.Group, offsets []kclient.GroupOffset) error {
+func (s *groupSync) writeOffsets(g *kclient.Group, offsets []kclient.GroupOffset) error {
 	if len(offsets) == 0 {
 		return nil
 	}
@@ -240,7 +259,7 @@ func (s *syncer) writeOffsets(g *kclient.Group, offsets []kclient.GroupOffset) e
 
 // compareOffsets reports the offsets of a group that clients use here, which the link cannot write. Only members that
 // are ahead show that the application has moved. Otherwise it would repeat or skip records, as after a trial read.
-func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, hasMembers bool) error {
+func (s *groupSync) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, hasMembers bool) error {
 	subject := "group " + g.ID
 	node, err := s.dest.FindCoordinator(s.dest.Node, g.ID)
 	here := []*kclient.Group{{ID: g.ID, Type: g.Type, Coordinator: node}}
@@ -275,7 +294,7 @@ func (s *syncer) compareOffsets(g *kclient.Group, wanted []kclient.GroupOffset, 
 }
 
 // resetAdvice tells how to return a group to an offset of the source, and keep its offsets in other topics.
-func (s *syncer) resetAdvice(g *kclient.Group, o kclient.GroupOffset) string {
+func (s *groupSync) resetAdvice(g *kclient.Group, o kclient.GroupOffset) string {
 	if g.Type != kclient.Share {
 		return advice.Sprintf("`pawl group delete %s --topic %s`, and the link copies its offsets of that topic again", g.ID, o.Topic)
 	}

@@ -25,8 +25,8 @@ type offsetSince struct {
 	since  clock.Instant
 }
 
-// rememberOffsets updates syncMemory.offsets. If the groups are all that the link copies, it forgets the others.
-func (s *syncer) rememberOffsets(groups []*kclient.Group, areAll bool) {
+// rememberOffsets updates groupMemory.offsets. If the groups are all that the link copies, it forgets the others.
+func (s *groupSync) rememberOffsets(groups []*kclient.Group, areAll bool) {
 	old := s.memory.offsets
 	if areAll || old == nil {
 		s.memory.offsets = map[groupPartition]offsetSince{}
@@ -45,7 +45,7 @@ func (s *syncer) rememberOffsets(groups []*kclient.Group, areAll bool) {
 
 // checkGroupsIdle blocks a promotion while a group may still advance on the source. It would read those records twice.
 // A consumer with manual assignment is no member, so only its commits show it.
-func (s *syncer) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.TopicPartition]mirrorEnd) error {
+func (s *groupSync) checkGroupsIdle(copied []*kclient.Group, ends map[kclient.TopicPartition]mirrorEnd) error {
 	minIdle := 3 * s.env.Tuning.Quiet // longer than the default of auto.commit.interval.ms
 	before, began := offsetsByGroup(copied), s.env.Now()
 	if err := s.findPendingOffsets(copied, s.followed); err != nil { // first, so that the next reading has what commits meanwhile
@@ -107,7 +107,7 @@ type namedPartitions struct {
 }
 
 // namePartitions divides all partitions of the topics among requests.
-func (s *syncer) namePartitions(topics []*metadata.Topic) (parts []namedPartitions) {
+func (s *groupSync) namePartitions(topics []*metadata.Topic) (parts []namedPartitions) {
 	room := 0
 	for _, t := range topics {
 		source := s.source.topics[t.Name]
@@ -130,7 +130,7 @@ func (s *syncer) namePartitions(topics []*metadata.Topic) (parts []namedPartitio
 
 // withOpenTransactions returns the groups whose partition of __consumer_offsets may have an open transaction. Those are all
 // if the link may not describe that topic. ListTransactions would silently omit what the link's user may not describe.
-func (s *syncer) withOpenTransactions(groups []*kclient.Group) ([]*kclient.Group, error) {
+func (s *groupSync) withOpenTransactions(groups []*kclient.Group) ([]*kclient.Group, error) {
 	shards := s.source.topics[metadata.ConsumerOffsets]
 	if len(groups) == 0 || shards == nil || len(shards.Leaders) == 0 {
 		return groups, nil
@@ -153,7 +153,7 @@ func (s *syncer) withOpenTransactions(groups []*kclient.Group) ([]*kclient.Group
 
 // findPendingOffsets blocks on each group that has an offset of the topics in an open transaction. It names every
 // partition, since a request for all offsets omits those that have no committed one.
-func (s *syncer) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
+func (s *groupSync) findPendingOffsets(groups []*kclient.Group, topics []*metadata.Topic) error {
 	parts := s.namePartitions(topics)
 	groups = where(groups, func(g *kclient.Group) bool { return g.Type != kclient.Share && !isRejected(g.Offsets.Err) })
 	groups, err := s.withOpenTransactions(groups)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,8 +11,11 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
+// quotaSync is the part of a syncer that copies quotas.
+type quotaSync struct{ *syncRound }
+
 // syncQuotas follows the quotas of users and client ids.
-func (s *syncer) syncQuotas() error {
+func (s *quotaSync) syncQuotas() error {
 	if !s.source.supports(kmsg.DescribeClientQuotas) {
 		s.note(partQuotas, "not copied, since the source cannot list them")
 		return nil
@@ -54,7 +56,7 @@ func (s *syncer) syncQuotas() error {
 	return nil
 }
 
-func (s *syncer) sourceQuotas() (quotas []metadata.ClientQuota, err error) {
+func (s *quotaSync) sourceQuotas() (quotas []metadata.ClientQuota, err error) {
 	resp, err := kclient.Send[*kmsg.DescribeClientQuotasResponse](s.source.Client, s.source.Node, kmsg.NewPtrDescribeClientQuotasRequest())
 	if err != nil {
 		return nil, err
@@ -95,25 +97,4 @@ func quotaEntry(q metadata.ClientQuota) (entry kmsg.AlterClientQuotasRequestEntr
 	add("client-id", q.Entity.ClientID)
 	entry.Ops = []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: math.Float64frombits(q.ValueBits), Remove: q.ValueBits == 0}}
 	return entry
-}
-
-// noteUsers lists the source's SCRAM users who cannot log in here. Read permissions do not reveal their keys.
-func (s *syncer) noteUsers() error {
-	if !s.source.mayDescribe || !s.source.supports(kmsg.DescribeUserSCRAMCredentials) {
-		return nil
-	}
-	resp, err := kclient.Send[*kmsg.DescribeUserSCRAMCredentialsResponse](s.source.Client, s.source.Node, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
-	if err != nil {
-		return err
-	}
-	for _, user := range resp.Results {
-		exists := slices.ContainsFunc(user.CredentialInfos, func(info kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo) bool {
-			_, ok := s.image.SCRAMCredential(user.User, metadata.SCRAMMechanism(info.Mechanism))
-			return ok
-		})
-		if !exists {
-			s.note("user "+user.User, "passwords cannot be copied: add those that you need with pawl user create")
-		}
-	}
-	return nil
 }

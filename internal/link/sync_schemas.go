@@ -17,10 +17,23 @@ import (
 	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
+// schemaSync is the part of a syncer that copies schemas, or compares those of a separate registry.
+type schemaSync struct {
+	*syncRound
+	memory *schemaMemory
+}
+
+type schemaMemory struct {
+	schemas registryEnds // when the registries were last found equal
+	// externalNotes is the result of comparing with a separate registry at externalSchemas.
+	externalSchemas registryEnds
+	externalNotes   []Note
+}
+
 // registryEnds has the high watermarks of the source's and the destination's registries.
 type registryEnds [2]int64
 
-func (s *syncer) readRegistryEnds(sourceTopic string) (ends registryEnds) {
+func (s *schemaSync) readRegistryEnds(sourceTopic string) (ends registryEnds) {
 	for i, c := range []*kclient.Client{s.source.Client, s.dest.Client} {
 		log := kclient.TopicPartition{Topic: []string{sourceTopic, metadata.Schemas}[i]}
 		offsets, _ := c.Offsets([]kclient.TopicPartition{log}, kclient.OffsetQuery{Timestamp: kclient.Latest})
@@ -30,7 +43,7 @@ func (s *syncer) readRegistryEnds(sourceTopic string) (ends registryEnds) {
 }
 
 // syncSchemas adds what the registry lacks of a pawl source's. It deletes and changes nothing.
-func (s *syncer) syncSchemas() error {
+func (s *schemaSync) syncSchemas() error {
 	if !s.source.isPawl() {
 		return s.checkExternalRegistry()
 	}
@@ -54,7 +67,7 @@ func (s *syncer) syncSchemas() error {
 	return err
 }
 
-func (s *syncer) copySchemas() error {
+func (s *schemaSync) copySchemas() error {
 	source, err := dumpRegistry(s.source.Admin)
 	if err != nil {
 		return err
@@ -99,7 +112,7 @@ func (s *syncer) copySchemas() error {
 type deletion struct{ onSource, here bool }
 
 // compareDeletion reports a version that only one side has deleted. recopy says how it comes back.
-func (s *syncer) compareDeletion(name string, version int32, d deletion, recopy string) {
+func (s *schemaSync) compareDeletion(name string, version int32, d deletion, recopy string) {
 	switch subject := fmt.Sprintf("subject %s version %d", name, version); {
 	case s.watching || d.onSource == d.here:
 	case d.onSource:

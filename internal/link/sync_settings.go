@@ -16,6 +16,9 @@ import (
 
 const tieringSetting = "remote.storage.enable"
 
+// settingSync copies the settings of a topic or a group.
+type settingSync struct{ *syncRound }
+
 // settingChange sets a setting, or deletes it if Value is nil.
 type settingChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
@@ -25,7 +28,7 @@ func isTiering(setting string) bool {
 
 // mirrorSettings returns the overrides that a mirror should have. Its retention is always among them, so that no change
 // of this cluster's defaults deletes records that the source keeps.
-func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]string {
+func (s *topicSync) mirrorSettings(topic string, source sourceSettings) map[string]string {
 	wanted := maps.Clone(source.own)
 	for _, name := range clustermeta.RecordSettings {
 		value, inherited := source.inherited[name]
@@ -42,12 +45,12 @@ func (s *syncer) mirrorSettings(topic string, source sourceSettings) map[string]
 		s.note("topic "+topic, "is compacted, so its mirror cannot be tiered")
 		maps.DeleteFunc(wanted, func(name, _ string) bool { return isTiering(name) })
 	}
-	s.dropUnsupported("topic "+topic, metadata.TopicConfigs(), wanted)
+	s.settings.dropUnsupported("topic "+topic, metadata.TopicConfigs(), wanted)
 	return wanted
 }
 
 // noteCompaction reports a mirror that removes overwritten records which the source keeps.
-func (s *syncer) noteCompaction(topic string, source sourceSettings, wanted map[string]string) {
+func (s *topicSync) noteCompaction(topic string, source sourceSettings, wanted map[string]string) {
 	const setting = "cleanup.policy"
 	policy := wanted[setting]
 	if t, exists := s.image.Topic(topic); exists && s.owns(t) && slices.Contains(t.Mirror.Local, setting) {
@@ -79,7 +82,7 @@ func translateTimestampLimit(r kmsg.DescribeConfigsResponseResource, own, inheri
 }
 
 // settingText omits the value from a note of the status, which clients may read without DescribeConfigs.
-func (s *syncer) settingText(name, value string) string {
+func (s *settingSync) settingText(name, value string) string {
 	if s.mode == periodicSync {
 		return name
 	}
@@ -87,7 +90,7 @@ func (s *syncer) settingText(name, value string) string {
 }
 
 // dropUnsupported removes the settings that pawl rejects, and notes them.
-func (s *syncer) dropUnsupported(subject string, table []*metadata.ConfigDef, settings map[string]string) {
+func (s *settingSync) dropUnsupported(subject string, table []*metadata.ConfigDef, settings map[string]string) {
 	for _, name := range sortedKeys(settings) {
 		def, value := clustermeta.Definition(table, name), settings[name]
 		if def == nil {
@@ -103,7 +106,7 @@ func (s *syncer) dropUnsupported(subject string, table []*metadata.ConfigDef, se
 }
 
 // settingChanges returns what turns a resource's overrides into the wanted ones, except where a user has set them.
-func (s *syncer) settingChanges(subject string, current []metadata.Config, wanted map[string]string, isLocal func(name string) bool) (changes []settingChange) {
+func (s *settingSync) settingChanges(subject string, current []metadata.Config, wanted map[string]string, isLocal func(name string) bool) (changes []settingChange) {
 	for _, c := range current {
 		if _, ok := wanted[c.Name]; !ok && !isLocal(c.Name) {
 			changes = append(changes, settingChange{Name: c.Name, Op: kmsg.IncrementalAlterConfigOpDelete})
@@ -122,7 +125,7 @@ func (s *syncer) settingChanges(subject string, current []metadata.Config, wante
 }
 
 // alterSettings applies as many changes as the cluster accepts, and returns the first error.
-func (s *syncer) alterSettings(kind kmsg.ConfigResourceType, name string, changes []settingChange) (first error) {
+func (s *settingSync) alterSettings(kind kmsg.ConfigResourceType, name string, changes []settingChange) (first error) {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -140,7 +143,7 @@ func (s *syncer) alterSettings(kind kmsg.ConfigResourceType, name string, change
 }
 
 // syncGroupSettings follows the settings of the listed groups, and of those that have only settings.
-func (s *syncer) syncGroupSettings(groups []*kclient.Group) error {
+func (s *groupSync) syncGroupSettings(groups []*kclient.Group) error {
 	// Group settings arrived in Kafka 4.0, together with this version of the API.
 	if !s.source.isPawl() && s.source.MaxVersions[kmsg.ConsumerGroupHeartbeat] < 1 {
 		return nil
@@ -172,8 +175,8 @@ func (s *syncer) syncGroupSettings(groups []*kclient.Group) error {
 			isLocal := func(name string) bool {
 				return !isCopy(group, name) && slices.ContainsFunc(current, func(c metadata.Config) bool { return c.Name == name })
 			}
-			s.dropUnsupported(subject, metadata.GroupConfigs(), settings[group].own)
-			err = s.alterSettings(kmsg.ConfigResourceTypeGroupConfig, group, s.settingChanges(subject, current, settings[group].own, isLocal))
+			s.settings.dropUnsupported(subject, metadata.GroupConfigs(), settings[group].own)
+			err = s.settings.alterSettings(kmsg.ConfigResourceTypeGroupConfig, group, s.settings.settingChanges(subject, current, settings[group].own, isLocal))
 		}
 		switch {
 		case isDenied(err):
@@ -185,9 +188,4 @@ func (s *syncer) syncGroupSettings(groups []*kclient.Group) error {
 		}
 	}
 	return nil
-}
-
-// isCopy reports whether the link has created an ACL, a quota or a group setting.
-func (s *syncer) isCopy(entry metadata.Record) bool {
-	return s.link.ID != 0 && s.image.Owner(entry) == s.link.ID
 }

@@ -45,7 +45,7 @@ func TestOneStaleBrokerDoesNotFailAMirror(t *testing.T) {
 			failed = true
 			*resp.(*kmsg.AlterPartitionAssignmentsResponse) = *linkwire.Changed{}.Response(req).(*kmsg.AlterPartitionAssignmentsResponse)
 		})
-		err := s.failMirrors([]*metadata.Topic{{Name: "t", Mirror: &metadata.Mirror{}}})
+		err := s.topics.failMirrors([]*metadata.Topic{{Name: "t", Mirror: &metadata.Mirror{}}})
 		if err != nil || failed != (len(unaware) == 2) || !s.plan.Notes[0].Blocking {
 			t.Errorf("brokers %v lack the topic: failed is %t, with %v and %v", unaware, failed, s.plan.Notes, err)
 		}
@@ -66,8 +66,8 @@ func TestAMissingDenialHoldsBackGrantsAndMirrors(t *testing.T) {
 		resp.(*kmsg.CreateACLsResponse).Results = []kmsg.CreateACLsResponseResult{{ErrorCode: kerr.InvalidRequest.Code}}
 	})
 	s.destSettings = map[string]string{authorizerSetting: "StandardAuthorizer"}
-	if err := s.syncACLs(); err == nil || fmt.Sprint(requested) != "[DENY]" || len(s.newTopics()) > 0 {
-		t.Errorf("requested the ACLs %v and the mirrors %v: %v", requested, s.newTopics(), err)
+	if err := s.access.syncACLs(); err == nil || fmt.Sprint(requested) != "[DENY]" || len(s.topics.newTopics()) > 0 {
+		t.Errorf("requested the ACLs %v and the mirrors %v: %v", requested, s.topics.newTopics(), err)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestDryRunFindsAnOldMessageFormat(t *testing.T) {
 		}
 	}, nil)
 	s.plan.Topics = []PlannedTopic{{Name: "t", Partitions: 1}}
-	if err := s.inspectRecords(); err != nil || !strings.Contains(fmt.Sprint(s.plan.Notes), "topic t: has records in an old message format") || !s.plan.Notes[0].Blocking {
+	if err := s.preflight.inspectRecords(); err != nil || !strings.Contains(fmt.Sprint(s.plan.Notes), "topic t: has records in an old message format") || !s.plan.Notes[0].Blocking {
 		t.Errorf("notes %v: %v", s.plan.Notes, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestMirrorSettings(t *testing.T) {
 	s := scriptedSyncer(nil, nil)
 	s.spec.Settings = map[string]string{"retention.bytes": "7"}
 	s.destSettings = map[string]string{"log.retention.ms": "1", "message.max.bytes": "2", "compression.type": "producer"}
-	got := s.mirrorSettings("t", sourceSettings{
+	got := s.topics.mirrorSettings("t", sourceSettings{
 		own: map[string]string{
 			"segment.ms": "3", "retention.bytes": "4", tieringSetting: "true", "local.retention.ms": "5", "leader.replication.throttled.replicas": "*",
 			"vendor.placement": "x",
@@ -121,7 +121,7 @@ func TestMirrorDoesNotGetTheSettingsOfARecreatedTopic(t *testing.T) {
 		resp.(*kmsg.MetadataResponse).Topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), TopicID: [16]byte{2}}}
 	}, func(_ int32, req kmsg.Request, _ kmsg.Response) { t.Errorf("sent %+v", req) })
 	mirror := &metadata.Topic{Name: "t", Mirror: &metadata.Mirror{Source: metadata.TopicID{1}}}
-	if err := s.syncMirrorSettings(mirror, map[string]string{"retention.ms": "1"}); !kclient.Retriable(err) {
+	if err := s.topics.syncMirrorSettings(mirror, map[string]string{"retention.ms": "1"}); !kclient.Retriable(err) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -140,7 +140,7 @@ func TestMirrorHasTheRetentionOfTheLeaders(t *testing.T) {
 			resp.(*kmsg.CreateTopicsResponse).Topics = []kmsg.CreateTopicsResponseTopic{{}}
 		})
 		s.source.Node, s.source.topics["t"].Leaders = 1, leaders
-		if err := s.syncTopics(); err != nil {
+		if err := s.topics.syncTopics(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -150,7 +150,7 @@ func TestTieredMirrorOfACompactedTopicHasARemedy(t *testing.T) {
 	for _, local := range [][]string{nil, {"cleanup.policy", "retention.ms"}} { // before and after the remedy
 		s := scriptedSyncer(nil, nil)
 		mirror := &metadata.Topic{Name: "t", Configs: []metadata.Config{{Name: tieringSetting, Value: "true"}}, Mirror: &metadata.Mirror{Local: local}}
-		err := s.syncMirrorSettings(mirror, map[string]string{"cleanup.policy": "compact", "retention.ms": "1"})
+		err := s.topics.syncMirrorSettings(mirror, map[string]string{"cleanup.policy": "compact", "retention.ms": "1"})
 		if err != nil || s.plan.Notes[0].Blocking != (local == nil) {
 			t.Errorf("local settings %v: notes %v: %v", local, s.plan.Notes, err)
 		}
@@ -174,7 +174,7 @@ func TestOlderTimestampLimitIsTranslated(t *testing.T) {
 			resp.(*kmsg.DescribeConfigsResponse).Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t", Configs: configs}}
 		}, nil)
 		settings, err := s.source.settings(kmsg.ConfigResourceTypeTopic, []string{"t"})
-		got := s.mirrorSettings("t", settings["t"])
+		got := s.topics.mirrorSettings("t", settings["t"])
 		want := map[string]string{"message.timestamp.after.max.ms": c.wantAfter, "message.timestamp.before.max.ms": c.wantBefore}
 		if err != nil || !maps.Equal(got, want) || len(s.plan.Notes) > 0 {
 			t.Errorf("%+v: got %v, with %v and %v", c, got, s.plan.Notes, err)
@@ -187,10 +187,10 @@ func TestVendorsTopicsNeedTheirExactNames(t *testing.T) {
 	for name, flagged := range map[string]bool{"__amazon_msk_canary": false, "__debezium-heartbeat": false, "flagged": true} {
 		s.source.topics[name] = kclient.NewTopic(kmsg.MetadataResponseTopic{Topic: &name, IsInternal: flagged})
 	}
-	if got := s.newTopics(); !slices.Equal(got, []string{"__debezium-heartbeat", "t"}) || len(s.plan.Notes) != 2 {
+	if got := s.topics.newTopics(); !slices.Equal(got, []string{"__debezium-heartbeat", "t"}) || len(s.plan.Notes) != 2 {
 		t.Errorf("mirrors %v, with %v", got, s.plan.Notes)
 	}
-	if s.spec.Topics = []string{".*", "flagged"}; !slices.Contains(s.newTopics(), "flagged") {
+	if s.spec.Topics = []string{".*", "flagged"}; !slices.Contains(s.topics.newTopics(), "flagged") {
 		t.Error("--topic flagged does not select it")
 	}
 }
@@ -201,7 +201,7 @@ func TestHiddenTopicIsNotTakenForADeletedOne(t *testing.T) {
 			{Topic: new("deleted"), ErrorCode: kerr.UnknownTopicOrPartition.Code}, {Topic: new("hidden"), ErrorCode: kerr.TopicAuthorizationFailed.Code},
 		}
 	}, nil)
-	if err := s.watchHidden([]string{"deleted", "hidden"}); err != nil || len(s.plan.Notes) != 1 || s.plan.Notes[0].Subject != "topic hidden" {
+	if err := s.topics.watchHidden([]string{"deleted", "hidden"}); err != nil || len(s.plan.Notes) != 1 || s.plan.Notes[0].Subject != "topic hidden" {
 		t.Errorf("notes %v: %v", s.plan.Notes, err)
 	}
 }
@@ -215,7 +215,7 @@ func TestDryRunNamesAnACLThatThisClusterRejects(t *testing.T) {
 			}}
 		}, func(int32, kmsg.Request, kmsg.Response) {})
 		s.mode, s.destSettings = mode, map[string]string{authorizerSetting: "StandardAuthorizer"}
-		if err := s.syncACLs(); err != nil || !strings.Contains(fmt.Sprint(s.plan.Notes), "acl untyped") || s.plan.Notes[0].Blocking != blocks {
+		if err := s.access.syncACLs(); err != nil || !strings.Contains(fmt.Sprint(s.plan.Notes), "acl untyped") || s.plan.Notes[0].Blocking != blocks {
 			t.Errorf("mode %d: notes %v: %v", mode, s.plan.Notes, err)
 		}
 	}
@@ -233,7 +233,7 @@ func TestDryRunObeysTheRate(t *testing.T) {
 		}
 	}, nil)
 	s.source.topics["t"].Leaders, s.plan.Topics, s.spec.BytesPerSecond = []int32{1, 1}, []PlannedTopic{{Name: "t", Partitions: 2}}, 1
-	if err := s.inspectRecords(); err != nil || fetches != 1 || !strings.Contains(fmt.Sprint(s.plan.Notes), "not every partition") {
+	if err := s.preflight.inspectRecords(); err != nil || fetches != 1 || !strings.Contains(fmt.Sprint(s.plan.Notes), "not every partition") {
 		t.Errorf("%d fetches, notes %v: %v", fetches, s.plan.Notes, err)
 	}
 }
@@ -254,7 +254,7 @@ func TestPendingOffsetsAreRequestedInParts(t *testing.T) {
 		}
 	}, nil)
 	s.source.topics["t"].Leaders = make([]int32, partitions)
-	err := s.findPendingOffsets([]*kclient.Group{{ID: "g"}}, []*metadata.Topic{{Name: "t"}})
+	err := s.groups.findPendingOffsets([]*kclient.Group{{ID: "g"}}, []*metadata.Topic{{Name: "t"}})
 	if err != nil || len(named) != partitions || !strings.Contains(fmt.Sprint(s.plan.Notes), pendingOffsets) {
 		t.Errorf("%d partitions were named, with the notes %v: %v", len(named), s.plan.Notes, err)
 	}
@@ -282,7 +282,7 @@ func TestOnlyGroupsBesideAnOpenTransactionAreAskedForEveryPartition(t *testing.T
 			want = append(want, id)
 		}
 	}
-	if err := s.findPendingOffsets(groups, []*metadata.Topic{{Name: "t"}}); err != nil || !slices.Equal(asked, want) {
+	if err := s.groups.findPendingOffsets(groups, []*metadata.Topic{{Name: "t"}}); err != nil || !slices.Equal(asked, want) {
 		t.Errorf("the groups %v were asked, want %v: %v", asked, want, err)
 	}
 }

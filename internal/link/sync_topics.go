@@ -27,19 +27,22 @@ func isInternal(topic string) bool {
 	return metadata.IsInternal(topic) || topic == "__remote_log_metadata" || topic == "__cluster_metadata"
 }
 
-// vendorTopic matches the topics that hosted Kafkas and other distributions write themselves, and do not flag as internal.
-var vendorTopic = regexp.MustCompile(`^(__amazon_msk_canary.*|_redpanda[._].*|__redpanda\..*|_confluent(-telemetry)?-metrics|_confluent_balancer_.*|_confluent-(tier-state|link-metadata))$`)
+// topicSync is the part of a syncer that copies topics.
+type topicSync struct {
+	*syncRound
+	settings settingSync
+	access   *accessSync // runs first, and may hold back new mirrors
+	memory   *topicMemory
+	// followed has the mirrors whose topics the round has found on the source.
+	followed []*metadata.Topic
+}
 
-// wantsTopic reports whether the link selects a topic. One of the source's vendor must be selected by its exact name,
-// since it never stops growing, which would prevent the promotion.
-func (s *syncer) wantsTopic(name string) bool {
-	t := s.source.topics[name]
-	isVendors := t != nil && t.Internal || vendorTopic.MatchString(name)
-	return !isInternal(name) && s.selectsTopic(name) && (!isVendors || slices.Contains(s.spec.Topics, name))
+type topicMemory struct {
+	topicNotes []Note // what brief rounds repeat of the earlier ones
 }
 
 // syncTopics creates mirrors, and follows their partitions and settings.
-func (s *syncer) syncTopics() error {
+func (s *topicSync) syncTopics() error {
 	failure := s.matchMirrors()
 	if s.mode == dryRun {
 		s.noteUnreachedSettings()
@@ -79,7 +82,7 @@ func (s *syncer) syncTopics() error {
 }
 
 // noteUnreachedSettings names the mirrors that lack a value of Spec.Settings, and that no round is going to give it to.
-func (s *syncer) noteUnreachedSettings() {
+func (s *topicSync) noteUnreachedSettings() {
 	for t := range s.image.Mirrors(s.link.ID) {
 		reason := "until the link is resumed"
 		if !slices.Contains(s.followed, t) {
@@ -96,9 +99,9 @@ func (s *syncer) noteUnreachedSettings() {
 }
 
 // newTopics returns the source's topics that need a mirror.
-func (s *syncer) newTopics() (names []string) {
+func (s *topicSync) newTopics() (names []string) {
 	for _, name := range sortedKeys(s.source.topics) {
-		if s.only != nil || s.lacksDenials || isInternal(name) || !s.selectsTopic(name) {
+		if s.only != nil || s.access.lacksDenials || isInternal(name) || !s.selectsTopic(name) {
 			continue
 		}
 		switch t, exists := s.image.Topic(name); {
@@ -118,10 +121,8 @@ func (s *syncer) newTopics() (names []string) {
 	return names
 }
 
-func (s *syncer) owns(t *metadata.Topic) bool { return t.Mirror != nil && t.Mirror.Link == s.link.ID }
-
 // matchMirrors sets s.followed, and fails the mirrors whose topics are gone.
-func (s *syncer) matchMirrors() error {
+func (s *topicSync) matchMirrors() error {
 	var suspects []*metadata.Topic
 	for t := range s.image.Mirrors(s.link.ID) {
 		switch source := s.source.topics[t.Name]; {
@@ -153,7 +154,7 @@ func mismatch(mirror *metadata.Topic, source *kclient.Topic) string {
 }
 
 // failMirrors fails the mirrors about which all the source's brokers agree, since one may have stale metadata.
-func (s *syncer) failMirrors(suspects []*metadata.Topic) error {
+func (s *topicSync) failMirrors(suspects []*metadata.Topic) error {
 	names := namesOf(suspects)
 	reasons := make([][]string, len(suspects)) // by suspect and broker
 	for _, node := range s.source.brokers {
@@ -181,7 +182,7 @@ func (s *syncer) failMirrors(suspects []*metadata.Topic) error {
 	return err
 }
 
-func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error {
+func (s *topicSync) syncTopic(source *kclient.Topic, settings sourceSettings) error {
 	if err := cmp.Or(source.Err, settings.err); err != nil {
 		return err
 	}
@@ -210,7 +211,7 @@ func (s *syncer) syncTopic(source *kclient.Topic, settings sourceSettings) error
 }
 
 // noteDeletions says which of a mirror's records the wanted settings would delete.
-func (s *syncer) noteDeletions(mirror *metadata.Topic, wanted map[string]string) {
+func (s *topicSync) noteDeletions(mirror *metadata.Topic, wanted map[string]string) {
 	current := map[string]string{}
 	for _, c := range mirror.Configs {
 		current[c.Name] = c.Value
@@ -246,7 +247,7 @@ func keepRetention(mirror *metadata.Topic, inherited map[string]string) {
 	}
 }
 
-func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]string) error {
+func (s *topicSync) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]string) error {
 	isLocal := func(name string) bool { return slices.Contains(mirror.Mirror.Local, name) }
 	const policy = "cleanup.policy"
 	if strings.Contains(wanted[policy], "compact") && !isLocal(policy) && slices.Contains(mirror.Configs, metadata.Config{Name: tieringSetting, Value: "true"}) {
@@ -254,7 +255,7 @@ func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]st
 			"to copy it again without tiering, delete it here", mirror.Name)
 		return nil // the source's retention may be one that its policy ignores
 	}
-	changes := s.settingChanges("topic "+mirror.Name, mirror.Configs, wanted, isLocal)
+	changes := s.settings.settingChanges("topic "+mirror.Name, mirror.Configs, wanted, isLocal)
 	// Without its tiering settings, a mirror would delete its uploaded records.
 	changes = slices.DeleteFunc(changes, func(c settingChange) bool {
 		return c.Value == nil && (isTiering(c.Name) || !clustermeta.IsPortable(c.Name))
@@ -265,21 +266,7 @@ func (s *syncer) syncMirrorSettings(mirror *metadata.Topic, wanted map[string]st
 	if err := s.checkNotRecreated(mirror); err != nil {
 		return err
 	}
-	return s.alterSettings(kmsg.ConfigResourceTypeTopic, mirror.Name, changes)
-}
-
-// checkNotRecreated follows a read by topic name. A new topic's retention could delete the only copy of the old one.
-func (s *syncer) checkNotRecreated(mirrors ...*metadata.Topic) error {
-	topics, err := s.source.topicsAt(s.source.Node, namesOf(mirrors)...)
-	if err != nil {
-		return err
-	}
-	for _, t := range mirrors {
-		if source := topics[t.Name]; source.Err != nil || mismatch(t, source) != "" {
-			return retriablef("topic %s is changing on the source", t.Name)
-		}
-	}
-	return nil
+	return s.settings.alterSettings(kmsg.ConfigResourceTypeTopic, mirror.Name, changes)
 }
 
 func namesOf(topics []*metadata.Topic) (names []string) {
@@ -289,14 +276,14 @@ func namesOf(topics []*metadata.Topic) (names []string) {
 	return names
 }
 
-func (s *syncer) replicationFor(source *kclient.Topic) (factor int16, followsSize bool) {
+func (s *topicSync) replicationFor(source *kclient.Topic) (factor int16, followsSize bool) {
 	if s.spec.Replication > 0 {
 		return s.spec.Replication, false
 	}
 	return clustermeta.CopyFactor(source.Replication, source.FollowsSize, s.image.PlacementNodes(0))
 }
 
-func (s *syncer) createMirror(source *kclient.Topic, settings map[string]string) error {
+func (s *topicSync) createMirror(source *kclient.Topic, settings map[string]string) error {
 	factor, followsSize := s.replicationFor(source)
 	topic := kmsg.CreateTopicsRequestTopic{Topic: source.Name, NumPartitions: int32(len(source.Leaders)), ReplicationFactor: factor}
 	if followsSize {
@@ -315,7 +302,7 @@ func (s *syncer) createMirror(source *kclient.Topic, settings map[string]string)
 	return kclient.BrokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
-func (s *syncer) addPartitions(source *kclient.Topic) error {
+func (s *topicSync) addPartitions(source *kclient.Topic) error {
 	if s.mode == dryRun {
 		return nil
 	}
