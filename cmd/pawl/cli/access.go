@@ -75,7 +75,7 @@ func renameEffects(ctx context.Context, client *kgo.Client, from, to string) (se
 
 // withAccessNotes runs alter, says who gains or loses access by it, and returns the ACLs that it has added or removed.
 // It reads the cluster first, since the change may take that permission away.
-func (a *App) withAccessNotes(ctx context.Context, client *kgo.Client, alter func() (added, removed []acl, err error)) ([]acl, error) {
+func (ac aclCommands) withAccessNotes(ctx context.Context, client *kgo.Client, alter func() (added, removed []acl, err error)) ([]acl, error) {
 	settings, unknown := authorizerSettings(ctx, client)
 	// Only pawl reveals the authorizer's settings.
 	isPawl := slices.ContainsFunc(slices.Collect(maps.Keys(settings)), func(name string) bool { return strings.HasPrefix(name, "pawl.") })
@@ -84,7 +84,7 @@ func (a *App) withAccessNotes(ctx context.Context, client *kgo.Client, alter fun
 	if isPawl {
 		var aclErr, topicErr error
 		before, aclErr = describeACLs(ctx, client, everyACL)
-		topics, topicErr = a.topicsWithTrash(ctx, client)
+		topics, topicErr = ac.topicsWithTrash(ctx, client)
 		unknown = cmp.Or(unknown, aclErr, topicErr)
 	}
 	added, removed, err := alter()
@@ -96,19 +96,19 @@ func (a *App) withAccessNotes(ctx context.Context, client *kgo.Client, alter fun
 	change := impact.AccessChange{Settings: settings, Before: toMetadata(before), After: toMetadata(after)}
 	effects, err := change.Effects(resourcesOf(changed, topics))
 	if err = cmp.Or(unknown, err); err != nil {
-		a.printNote("cannot tell whose access changes: " + err.Error())
+		ac.console.printNote("cannot tell whose access changes: " + err.Error())
 		return changed, nil
 	}
 	for _, e := range effects {
-		a.printNote(e.String())
+		ac.console.printNote(e.String())
 	}
 	return changed, nil
 }
 
 // topicsWithTrash returns the sorted names of the topics, and those to which an undelete would bring one back.
-func (a *App) topicsWithTrash(ctx context.Context, client *kgo.Client) ([]string, error) {
+func (ac aclCommands) topicsWithTrash(ctx context.Context, client *kgo.Client) ([]string, error) {
 	topics, err := kadm.NewClient(client).ListTopicsWithInternal(ctx)
-	trash, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}) // an older release has none
+	trash, _ := ac.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}) // an older release has none
 	names := topics.Names()
 	for _, t := range trash.Topics {
 		names = append(names, t.Topic)
@@ -142,7 +142,7 @@ func resourcesOf(acls []acl, topics []string) (resources []impact.Resource) {
 
 // warnOfLockout warns before ACLs are added and removed if the caller could not undo that. If only the broker knows the
 // caller's principal, it warns of the end of the last grant.
-func (a *App) warnOfLockout(ctx context.Context, client *kgo.Client, added, removed []acl) {
+func (ac aclCommands) warnOfLockout(ctx context.Context, client *kgo.Client, added, removed []acl) {
 	onCluster := func(e acl) bool { return e.ResourceType == kmsg.ACLResourceTypeCluster }
 	if !slices.ContainsFunc(slices.Concat(added, removed), onCluster) {
 		return
@@ -155,7 +155,7 @@ func (a *App) warnOfLockout(ctx context.Context, client *kgo.Client, added, remo
 	keepsGrant := slices.ContainsFunc(after, func(e acl) bool {
 		return onCluster(e) && e.Permission == kmsg.ACLPermissionTypeAllow && (e.Operation == kmsg.ACLOperationAlter || e.Operation == kmsg.ACLOperationAll)
 	})
-	caller := a.Principal(ctx)
+	caller := ac.conn.Principal(ctx)
 	change := impact.AccessChange{Before: toMetadata(before), After: toMetadata(after), Principals: []string{caller}}
 	change.Settings, _ = authorizerSettings(ctx, client)            // a caller who may not read them is no super user
 	effects, _ := change.Effects([]impact.Resource{impact.Cluster}) // the broker reports an invalid ACL
@@ -165,7 +165,7 @@ func (a *App) warnOfLockout(ctx context.Context, client *kgo.Client, added, remo
 			mayBeCaller = len(removed) > 0 && !keepsGrant && e.Principal != ""
 		}
 		if mayBeCaller && !e.Gains && slices.Contains(e.Operations, kmsg.ACLOperationAlter.String()) {
-			fmt.Fprintln(a.Err, "warning: losing ALTER on the cluster "+lockoutWarning)
+			fmt.Fprintln(ac.console.Err, "warning: losing ALTER on the cluster "+lockoutWarning)
 			return
 		}
 	}
@@ -173,11 +173,11 @@ func (a *App) warnOfLockout(ctx context.Context, client *kgo.Client, added, remo
 
 // warnOfOwnCredential warns of the deletion of the credential with which the command has logged in. The user's other
 // mechanism is no substitute, since the brokers may not have it enabled.
-func (a *App) warnOfOwnCredential(ctx context.Context, deleted []credential) {
-	_, login, _ := a.config.credentials()
+func (uc userCommands) warnOfOwnCredential(ctx context.Context, deleted []credential) {
+	_, login, _ := uc.conn.config.credentials()
 	for _, c := range deleted {
-		if login != nil && login.Name() == c.Mechanism && a.Principal(ctx) == "User:"+c.User {
-			fmt.Fprintf(a.Err, "warning: deleting your own %s credential %s\n", c.Mechanism, lockoutWarning)
+		if login != nil && login.Name() == c.Mechanism && uc.conn.Principal(ctx) == "User:"+c.User {
+			fmt.Fprintf(uc.console.Err, "warning: deleting your own %s credential %s\n", c.Mechanism, lockoutWarning)
 		}
 	}
 }

@@ -20,22 +20,28 @@ const filterPatternHelp = "literal, prefixed, any, or match for every ACL that a
 
 const forceACLsHelp = "do not warn if you lose the permission to change ACLs"
 
-func aclCommand(a *App) *cobra.Command {
+// aclCommands implements pawl acl.
+type aclCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (ac aclCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "acl", Short: "Manage access control lists",
 		Example: `  pawl acl create --principal alice --producer --topic orders
   pawl acl list`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
-	cmd.AddCommand(aclCreate(a), aclList(a), aclDelete(a))
+	connFlags.addTo(cmd)
+	cmd.AddCommand(ac.aclCreate(), ac.aclList(), ac.aclDelete())
 	return cmd
 }
 
 // kerberosName matches a principal with a realm, which unlike the domain of an email address is in upper case.
 var kerberosName = regexp.MustCompile(`^(?:User:)?([\w.$-]+)(?:/[\w.-]+)?@[A-Z][A-Z0-9._-]*$`)
 
-func aclCreate(a *App) *cobra.Command {
+func (ac aclCommands) aclCreate() *cobra.Command {
 	var f aclFlags
 	var force bool
 	cmd := &cobra.Command{
@@ -52,14 +58,14 @@ the operation from every host. An ACL that denies overrides all that allow.`,
 			}
 			for _, principal := range f.principals {
 				if m := kerberosName.FindStringSubmatch(principal); m != nil {
-					fmt.Fprintf(a.Err, "warning: %q matches no Kerberos login, whose user name has no realm; for those, name the user, such as User:%s\n", principal, m[1])
+					fmt.Fprintf(ac.console.Err, "warning: %q matches no Kerberos login, whose user name has no realm; for those, name the user, such as User:%s\n", principal, m[1])
 				}
 			}
-			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
+			return ac.runACLs(cmd.Context(), func(ctx context.Context, client *kgo.Client, acls []acl) ([]acl, error) {
 				if !force {
-					a.warnOfLockout(ctx, client, acls, nil)
+					ac.warnOfLockout(ctx, client, acls, nil)
 				}
-				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
+				return ac.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
 					added, err = createACLs(ctx, client, acls)
 					return added, nil, err
 				})
@@ -71,7 +77,7 @@ the operation from every host. An ACL that denies overrides all that allow.`,
 	return cmd
 }
 
-func aclList(a *App) *cobra.Command {
+func (ac aclCommands) aclList() *cobra.Command {
 	var f aclFlags
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the ACLs that match the flags", Args: Positional(),
@@ -82,14 +88,14 @@ func aclList(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runACLs(cmd.Context(), a, describeACLs, filters)
+			return ac.runACLs(cmd.Context(), describeACLs, filters)
 		},
 	}
 	f.register(cmd.Flags(), filterPatternHelp)
 	return cmd
 }
 
-func aclDelete(a *App) *cobra.Command {
+func (ac aclCommands) aclDelete() *cobra.Command {
 	var f aclFlags
 	var all, force bool
 	cmd := &cobra.Command{
@@ -105,12 +111,12 @@ func aclDelete(a *App) *cobra.Command {
 			if !all && filters[0].Principal == "" && filters[0].Name == "" {
 				return Usage("name a principal or a resource, or give --all")
 			}
-			return runACLs(cmd.Context(), a, func(ctx context.Context, client *kgo.Client, filters []acl) ([]acl, error) {
+			return ac.runACLs(cmd.Context(), func(ctx context.Context, client *kgo.Client, filters []acl) ([]acl, error) {
 				if !force {
 					removed, _ := describeACLs(ctx, client, filters) // withAccessNotes reports the error
-					a.warnOfLockout(ctx, client, nil, removed)
+					ac.warnOfLockout(ctx, client, nil, removed)
 				}
-				return a.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
+				return ac.withAccessNotes(ctx, client, func() (added, removed []acl, err error) {
 					removed, err = deleteACLs(ctx, client, filters)
 					return nil, removed, err
 				})
@@ -124,14 +130,14 @@ func aclDelete(a *App) *cobra.Command {
 }
 
 // runACLs performs an action and prints the ACLs that it returns.
-func runACLs(ctx context.Context, a *App, action func(context.Context, *kgo.Client, []acl) ([]acl, error), input []acl) error {
-	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+func (ac aclCommands) runACLs(ctx context.Context, action func(context.Context, *kgo.Client, []acl) ([]acl, error), input []acl) error {
+	return ac.conn.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		acls, err := action(ctx, client, input)
 		if err != nil {
 			return err
 		}
 		acls = sortACLs(acls)
-		return a.Print(acls, func(w io.Writer) {
+		return ac.console.Print(acls, func(w io.Writer) {
 			Row(w, "PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME")
 			for _, entry := range acls {
 				Row(w, entry.Principal, entry.Host, entry.Permission, entry.Operation, entry.ResourceType, entry.Pattern, entry.Name)

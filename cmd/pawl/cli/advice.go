@@ -30,17 +30,17 @@ type forAdministrator struct{ error }
 func (e forAdministrator) Unwrap() error { return e.error }
 
 // targetFlag returns the flag that keeps another command on this one's cluster, or "" if it needs none.
-func (a *App) targetFlag(cmd *cobra.Command) string {
+func (f *connectionFlags) targetFlag(cmd *cobra.Command) string {
 	switch {
-	case a.profileInUse != "":
-		return "--profile " + a.profileInUse
-	case profile.Default(a.Getenv) == profile.None:
+	case f.conn.profileInUse != "":
+		return "--profile " + f.conn.profileInUse
+	case profile.Default(f.console.Getenv) == profile.None:
 		return ""
-	case cmd.Flags().Changed("brokers"), cmd.Flags().Changed("profile"), a.config[serversKey] != "":
+	case cmd.Flags().Changed("brokers"), cmd.Flags().Changed("profile"), f.conn.config[serversKey] != "":
 		// The default profile would apply to a command without the flag.
-		flag := "--brokers " + advice.Quote(strings.Join(a.brokers, ","))
-		if a.configFile != "" {
-			flag += " --command-config " + advice.Quote(a.configFile)
+		flag := "--brokers " + advice.Quote(strings.Join(f.conn.brokers, ","))
+		if f.conn.configFile != "" {
+			flag += " --command-config " + advice.Quote(f.conn.configFile)
 		}
 		return flag
 	}

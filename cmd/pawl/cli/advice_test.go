@@ -17,7 +17,7 @@ import (
 )
 
 func TestAdvisedCommandsGetTheProfile(t *testing.T) {
-	rewrite := addTarget(new(App).Root(), "--profile p", "my pawl topic list")
+	rewrite := addTarget(New(nil, nil, nil, nil).Root(), "--profile p", "my pawl topic list")
 	for text, want := range map[string]string{
 		"run pawl topic delete t, then pawl consume t":                 "run pawl --profile p topic delete t, then pawl --profile p consume t",
 		"see pawl group list; or give --brokers":                       "see pawl --profile p group list; or give --brokers",
@@ -89,7 +89,7 @@ func TestResultsAndNotesNameTheProfileButJSONIsUnchanged(t *testing.T) {
 func FuzzAddTarget(f *testing.F) {
 	const flag = "--profile \x00"
 	f.Add("run pawl topic list; pawl pawl consume")
-	rewrite := addTarget(new(App).Root(), flag)
+	rewrite := addTarget(New(nil, nil, nil, nil).Root(), flag)
 	f.Fuzz(func(t *testing.T, text string) {
 		if got := strings.ReplaceAll(rewrite(text), flag+" ", ""); got != text && !strings.Contains(text, flag) {
 			t.Errorf("%q has lost or gained text: %q", text, got)

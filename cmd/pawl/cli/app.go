@@ -7,19 +7,14 @@
 package cli
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"sync/atomic"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
 )
@@ -31,36 +26,33 @@ const (
 	ExitUsage   = 2 // an invalid command line
 )
 
-// App is one invocation of the program.
+// App is one invocation of the program. The commands of this package take only its Console and its Connection.
 type App struct {
-	In       io.Reader
-	Out, Err io.Writer
-	Getenv   func(string) string
-
-	// These fields hold the flags that ClientFlags adds, and what is derived from them.
-	brokers    []string
-	timeout    timeoutFlag
-	json       bool
-	properties []string       // -X
-	configFile string         // --command-config
-	config     clientConfig   // configFile with properties applied
-	dialer     *dialer.Dialer // nil unless the command has ClientFlags
-	lastSeed   atomic.Int32   // index in brokers of the one that responded last
-
-	profileFlag  string
-	profileInUse string // empty if config has nothing from a profile
-	parent       *App   // set by Fork
-
-	args []string // the command line
-	// rewriteAdvice keeps the commands that a text advises on the selected cluster. It is nil if they need no flag for that.
-	rewriteAdvice func(string) string
+	Console
+	Connection
+	flags connectionFlags
 }
 
 // New returns an App on these streams and environment. Control characters that it writes to a
 // terminal are escaped.
 func New(in io.Reader, out, err io.Writer, getenv func(string) string) *App {
-	return &App{In: in, Out: terminal.Escaped(out), Err: terminal.Escaped(err), Getenv: getenv}
+	return newApp(Console{In: in, Out: terminal.Escaped(out), Err: terminal.Escaped(err), Getenv: getenv}, nil)
 }
+
+// Fork returns an App for another command line, which uses the brokers, credentials and timeout of the running command.
+func (a *App) Fork(out, err io.Writer) *App {
+	return newApp(Console{In: strings.NewReader(""), Out: out, Err: err, Getenv: a.Getenv}, &a.Connection)
+}
+
+func newApp(console Console, parent *Connection) *App {
+	a := &App{Console: console}
+	a.Connection.console = &a.Console
+	a.flags = connectionFlags{console: &a.Console, conn: &a.Connection, parent: parent}
+	return a
+}
+
+// ClientFlags adds the connection and output flags to a command and its subcommands.
+func (a *App) ClientFlags(cmd *cobra.Command) { a.flags.addTo(cmd) }
 
 // Root returns the pawl command with the client subcommands. The caller adds the others.
 func (a *App) Root() *cobra.Command {
@@ -80,8 +72,22 @@ func (a *App) Root() *cobra.Command {
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(explainFlagError)
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(a.topicCommand(), a.produceCommand(), a.consumeCommand(), a.groupCommand(), txnCommand(a), a.benchCommand(), a.versionCommand(), a.nullBrokerCommand())
-	root.AddCommand(userCommand(a), aclCommand(a), quotaCommand(a), profileCommand(a))
+	console, conn, flags := &a.Console, &a.Connection, &a.flags
+	produce, consume := produceCommand{console, conn}, consumeCommand{console, conn}
+	root.AddCommand(
+		topicCommands{console, conn}.command(flags, produce.command(flags), consume.command(flags)),
+		produce.command(flags),
+		consume.command(flags),
+		groupCommands{console, conn}.command(flags),
+		txnCommands{console, conn}.command(flags),
+		benchCommands{console, conn}.command(flags),
+		versionCommand(console),
+		nullBrokerCommand(console),
+		userCommands{console, conn}.command(flags),
+		aclCommands{console, conn}.command(flags),
+		quotaCommands{console, conn}.command(flags),
+		profileCommand(console),
+	)
 	return root
 }
 
@@ -170,25 +176,6 @@ func Positional(names ...string) cobra.PositionalArgs {
 		}
 		return nil
 	}
-}
-
-// Print writes a result: value as JSON with --json, and otherwise the output of text.
-func (a *App) Print(value any, text func(w io.Writer)) error {
-	if a.json {
-		encoder := json.NewEncoder(a.Out)
-		encoder.SetEscapeHTML(false)
-		return encoder.Encode(value)
-	}
-	var table bytes.Buffer // a tabwriter writes each cell by itself
-	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
-	if a.rewriteAdvice != nil {
-		text(terminal.Targeted(w, a.rewriteAdvice))
-	} else {
-		text(w)
-	}
-	_ = w.Flush() // the buffer cannot fail
-	_, err := table.WriteTo(a.Out)
-	return err
 }
 
 // Row writes one line of a table. A cell with unprintable characters is quoted.

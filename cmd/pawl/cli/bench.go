@@ -17,7 +17,13 @@ import (
 
 // This file implements `pawl bench produce`, `consume` and `both`.
 
-func (a *App) benchCommand() *cobra.Command {
+// benchCommands implements pawl bench.
+type benchCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (bc benchCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Benchmark a cluster, or run the benchmark suite",
 		Example: `  pawl bench produce --record-size 100 --duration 10s
@@ -26,11 +32,11 @@ func (a *App) benchCommand() *cobra.Command {
 	}
 	RequireSubcommand(cmd)
 	cmd.AddCommand(
-		a.benchPhasesCommand("produce", "Benchmark producing", []string{"produce"}),
-		a.benchPhasesCommand("consume", "Benchmark consuming an existing topic", []string{"consume"}),
-		a.benchPhasesCommand("both", "Benchmark producing, then consuming", []string{"produce", "consume"}),
-		benchTxn(a),
-		a.benchTable(),
+		bc.benchPhasesCommand(connFlags, "produce", "Benchmark producing", []string{"produce"}),
+		bc.benchPhasesCommand(connFlags, "consume", "Benchmark consuming an existing topic", []string{"consume"}),
+		bc.benchPhasesCommand(connFlags, "both", "Benchmark producing, then consuming", []string{"produce", "consume"}),
+		bc.benchTxn(connFlags),
+		benchTable(bc.console),
 	)
 	return cmd
 }
@@ -54,7 +60,7 @@ type benchResult struct {
 }
 
 // benchPhasesCommand returns a command that runs the given phases, each "produce" or "consume", in order.
-func (a *App) benchPhasesCommand(name, short string, phases []string) *cobra.Command {
+func (bc benchCommands) benchPhasesCommand(connFlags *connectionFlags, name, short string, phases []string) *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use: name, Short: short, Args: Positional(),
@@ -77,13 +83,13 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 				}
 				f.Duration = 0
 			}
-			if f.TLS, f.SASL, err = a.config.credentials(); err != nil {
+			if f.TLS, f.SASL, err = bc.conn.config.credentials(); err != nil {
 				return err
 			}
-			return a.runBench(cmd.Context(), f, phases)
+			return bc.runBench(cmd.Context(), f, phases)
 		},
 	}
-	a.ClientFlags(cmd)
+	connFlags.addTo(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.driver, "driver", "franz", "franz or raw")
 	flags.StringVar(&f.Topic, "topic", "pawl-bench", "topic; created if it does not exist")
@@ -102,29 +108,29 @@ pre-encoded batches, so that the broker is the bottleneck.`,
 	return cmd
 }
 
-func (a *App) runBench(ctx context.Context, f benchFlags, phases []string) error {
+func (bc benchCommands) runBench(ctx context.Context, f benchFlags, phases []string) error {
 	// Only the address of a responsive broker is needed; the drivers open their own connections.
-	client, seed, err := a.bootstrap(ctx)
+	client, seed, err := bc.conn.bootstrap(ctx)
 	if err != nil {
 		return err
 	}
 	client.Close()
 	f.Brokers = []string{seed}
-	if err := a.ensureBenchTopic(ctx, f); err != nil {
+	if err := bc.ensureBenchTopic(ctx, f); err != nil {
 		return err
 	}
 	results := []benchResult{}
 	for _, phase := range phases {
-		r, err := f.run(ctx, phase, a)
+		r, err := f.run(ctx, phase, bc.conn)
 		if err != nil {
 			if errors.Is(err, load.ErrConfig) {
 				return Usage("%v", err)
 			}
-			return a.explain(err, f.Topic)
+			return bc.conn.explain(err, f.Topic)
 		}
 		results = append(results, benchResult{phase, f.driver, r.MBPerSecond(), r.RecordsPerSecond(), r.RequestsPerSecond(), r})
 	}
-	return a.Print(results, func(w io.Writer) {
+	return bc.console.Print(results, func(w io.Writer) {
 		Row(w, "", "MB/s", "records/s", "requests/s", "p50", "p99", "max")
 		for _, r := range results {
 			latency := r.Latency
@@ -148,13 +154,13 @@ func formatLatency(l load.Latency, value time.Duration) string {
 }
 
 // ensureBenchTopic creates the topic if there is none.
-func (a *App) ensureBenchTopic(ctx context.Context, f benchFlags) error {
+func (bc benchCommands) ensureBenchTopic(ctx context.Context, f benchFlags) error {
 	if f.driver == "raw" {
-		ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+		ctx, cancel := context.WithTimeout(ctx, bc.conn.timeout.Duration)
 		defer cancel()
-		return a.explain(load.CreateTopic(ctx, f.Config), f.Topic)
+		return bc.conn.explain(load.CreateTopic(ctx, f.Config), f.Topic)
 	}
-	return a.WithAdmin(ctx, f.Topic, func(ctx context.Context, admin *kadm.Client) error {
+	return bc.conn.WithAdmin(ctx, f.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		created, err := admin.CreateTopic(ctx, int32(f.Partitions), int16(f.Replication), nil, f.Topic)
 		// The broker limits the partitions that one request may create.
 		if errors.Is(err, kerr.PolicyViolation) {
@@ -168,7 +174,7 @@ func (a *App) ensureBenchTopic(ctx context.Context, f benchFlags) error {
 }
 
 // run runs one phase, "produce" or "consume", with the selected driver.
-func (f benchFlags) run(ctx context.Context, phase string, a *App) (load.Result, error) {
+func (f benchFlags) run(ctx context.Context, phase string, conn *Connection) (load.Result, error) {
 	cfg := f.Config
 	if f.driver == "raw" {
 		if cfg.Count > 0 {
@@ -180,7 +186,7 @@ func (f benchFlags) run(ctx context.Context, phase string, a *App) (load.Result,
 		}
 		return load.Fetch(ctx, cfg)
 	}
-	opts, err := a.dialOptions(false) // do not abort requests to a hung broker
+	opts, err := conn.dialOptions(false) // do not abort requests to a hung broker
 	if err != nil {
 		return load.Result{}, err
 	}

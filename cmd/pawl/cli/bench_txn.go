@@ -17,8 +17,8 @@ import (
 
 const maxBenchProducers = 1000
 
-func benchTxn(a *App) *cobra.Command {
-	cfg := txnbench.Config{Connect: a.connect}
+func (bc benchCommands) benchTxn(connFlags *connectionFlags) *cobra.Command {
+	cfg := txnbench.Config{Connect: bc.conn.connect}
 	var replication int16
 	cmd := &cobra.Command{
 		Use: "txn", Short: "Measure transactions", Args: Positional(),
@@ -35,11 +35,11 @@ throughput of 1 KiB records with a commit every 100 ms beside that of an idempot
 			case cfg.Duration <= 0 || cfg.Warmup < 0:
 				return Usage("--duration must be positive, and --warmup must not be negative")
 			}
-			r, err := runBenchTxn(cmd.Context(), a, cfg, replication)
+			r, err := runBenchTxn(cmd.Context(), bc.conn, cfg, replication)
 			if err != nil {
 				return err
 			}
-			return a.Print(r, func(w io.Writer) {
+			return bc.console.Print(r, func(w io.Writer) {
 				fmt.Fprintf(w, "small transactions, 1 producer\t%.0f/s\n", r.SerialPerSecond)
 				fmt.Fprintf(w, "small transactions, %s\t%.0f/s\n", plural.Count(int64(cfg.Producers), "producer"), r.ConcurrentPerSecond)
 				fmt.Fprintf(w, "commit to visibility\tp50 %v, p99 %v\n", r.VisibilityP50.Round(time.Microsecond), r.VisibilityP99.Round(time.Microsecond))
@@ -48,7 +48,7 @@ throughput of 1 KiB records with a commit every 100 ms beside that of an idempot
 			})
 		},
 	}
-	a.ClientFlags(cmd)
+	connFlags.addTo(cmd)
 	flags := cmd.Flags()
 	flags.Int32Var(&cfg.Partitions, "partitions", 2, "partitions of the topic")
 	flags.Int16Var(&replication, "replication", 1, "replicas of the topic")
@@ -58,9 +58,9 @@ throughput of 1 KiB records with a commit every 100 ms beside that of an idempot
 	return cmd
 }
 
-func runBenchTxn(ctx context.Context, a *App, cfg txnbench.Config, replication int16) (txnbench.Result, error) {
+func runBenchTxn(ctx context.Context, conn *Connection, cfg txnbench.Config, replication int16) (txnbench.Result, error) {
 	cfg.Topic = "pawl-bench-txn-" + rand.Text()[:8]
-	err := a.WithAdmin(ctx, cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
+	err := conn.WithAdmin(ctx, cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		if created, err := admin.CreateTopic(ctx, cfg.Partitions, replication, nil, cfg.Topic); err != nil {
 			return WithMessage(err, created.ErrMessage)
 		}
@@ -70,12 +70,12 @@ func runBenchTxn(ctx context.Context, a *App, cfg txnbench.Config, replication i
 		return txnbench.Result{}, err
 	}
 	// A producer retries forever, so each of the five measurements gets the timeout.
-	runCtx, cancel := context.WithTimeout(ctx, 5*(cfg.Warmup+cfg.Duration+a.timeout.Duration))
+	runCtx, cancel := context.WithTimeout(ctx, 5*(cfg.Warmup+cfg.Duration+conn.timeout.Duration))
 	defer cancel()
 	result, err := txnbench.Run(runCtx, cfg)
-	deleteErr := a.WithAdmin(context.WithoutCancel(ctx), cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
+	deleteErr := conn.WithAdmin(context.WithoutCancel(ctx), cfg.Topic, func(ctx context.Context, admin *kadm.Client) error {
 		_, err := admin.DeleteTopic(ctx, cfg.Topic)
 		return err
 	})
-	return result, cmp.Or(a.explain(err, cfg.Topic), deleteErr)
+	return result, cmp.Or(conn.explain(err, cfg.Topic), deleteErr)
 }

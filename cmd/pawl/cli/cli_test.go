@@ -101,7 +101,7 @@ func TestEveryCompressionAndAcksIsAccepted(t *testing.T) {
 }
 
 func TestATopicThatWasReplacedIsNotToBeCreated(t *testing.T) {
-	if err := new(App).explain(kerr.UnknownTopicID, "orders"); strings.Contains(err.Error(), "topic create") {
+	if err := new(Connection).explain(kerr.UnknownTopicID, "orders"); strings.Contains(err.Error(), "topic create") {
 		t.Error(err)
 	}
 }

@@ -182,12 +182,12 @@ func (c clientConfig) credentials() (*tls.Config, sasl.Mechanism, error) {
 }
 
 // options returns the client id and the login as options, and the TLS configuration for the dialer.
-func (a *App) options() ([]kgo.Opt, *tls.Config, error) {
-	opts := []kgo.Opt{kgo.ClientID(cmp.Or(a.config["client.id"], "pawl"))}
-	tlsConfig, mechanism, err := a.config.credentials()
+func (c *Connection) options() ([]kgo.Opt, *tls.Config, error) {
+	opts := []kgo.Opt{kgo.ClientID(cmp.Or(c.config["client.id"], "pawl"))}
+	tlsConfig, mechanism, err := c.config.credentials()
 	if mechanism != nil {
 		if mechanism.Name() == "OAUTHBEARER" {
-			mechanism = timedLogin{mechanism, a.timeout.Duration}
+			mechanism = timedLogin{mechanism, c.timeout.Duration}
 		}
 		opts = append(opts, kgo.SASL(mechanism))
 	}
@@ -208,8 +208,8 @@ func (l timedLogin) Authenticate(ctx context.Context, addr string) (sasl.Session
 
 // Principal returns the principal that the command logs in as, or "" if the broker derives it from a
 // certificate, a ticket or a token.
-func (a *App) Principal(ctx context.Context) string {
-	tlsConfig, mechanism, err := a.config.credentials()
+func (c *Connection) Principal(ctx context.Context) string {
+	tlsConfig, mechanism, err := c.config.credentials()
 	switch {
 	case err != nil:
 		return ""

@@ -123,8 +123,8 @@ func (c clientConfig) checkSupport(t treatment) error {
 	return Usage("%s", strings.Join(problems, "; "))
 }
 
-func (a *App) warnOfIgnoredKeys(config clientConfig) {
+func (c *Console) warnOfIgnoredKeys(config clientConfig) {
 	if err := config.checkSupport(ignoredWithWarning); err != nil {
-		fmt.Fprintln(a.Err, "warning:", err)
+		fmt.Fprintln(c.Err, "warning:", err)
 	}
 }

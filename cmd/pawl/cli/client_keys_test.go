@@ -15,6 +15,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/security/securitytest"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 )
 
 // offline is the result of a command that had no network.
@@ -365,7 +366,7 @@ func TestFlagsKeepTokenauth(t *testing.T) {
 			args = append(args, "-X", flag)
 		}
 		runOfflineIn(t, env, args...)
-		if got := isToken(New(nil, nil, nil, func(name string) string { return env[name] }).loadProfile("p")); got != c.want {
+		if got := isToken(loadProfile(profile.Locate(func(name string) string { return env[name] }), "p")); got != c.want {
 			t.Errorf("the profile of %q with %q logs in with a token: %t", c.file, c.flags, got)
 		}
 	}

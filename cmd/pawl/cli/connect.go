@@ -40,9 +40,9 @@ const (
 
 // dialOptions returns the options by which a client reaches a broker and logs in. With abortRequests,
 // requests in flight to a hung broker fail too, so the client may repeat one that has taken effect.
-func (a *App) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
-	opts, tlsConfig, err := a.options()
-	dial := a.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests})
+func (c *Connection) dialOptions(abortRequests bool) ([]kgo.Opt, error) {
+	opts, tlsConfig, err := c.options()
+	dial := c.dialer.Func(dialer.Options{TLS: tlsConfig, AbortRequests: abortRequests})
 	return append(opts, kgo.Dialer(dial)), err
 }
 
@@ -69,16 +69,16 @@ func (h *hungBrokerHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Durat
 	}
 }
 
-func (a *App) newClient(seeds []string, dialOpts []kgo.Opt, extra ...kgo.Opt) (*kgo.Client, error) {
+func (c *Connection) newClient(seeds []string, dialOpts []kgo.Opt, extra ...kgo.Opt) (*kgo.Client, error) {
 	common := []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.DisableClientMetrics(),
 		kgo.WithHooks(new(hungBrokerHook)),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		// The retries end before the command does, so that it can report the broker's error.
-		kgo.RetryTimeout(a.timeout.Duration - a.timeout.Duration/10),
+		kgo.RetryTimeout(c.timeout.Duration - c.timeout.Duration/10),
 		// A slow broker gets all of a longer --timeout, up to franz-go's limit. The dialer detects a hung one.
-		kgo.RequestTimeoutOverhead(min(max(a.timeout.Duration, defaultTimeout), 15*time.Minute)),
+		kgo.RequestTimeoutOverhead(min(max(c.timeout.Duration, defaultTimeout), 15*time.Minute)),
 		kgo.RequestRetries(math.MaxInt32),
 		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(max(tries, 1))*retryStep, maxRetryBackoff) }),
 	}
@@ -96,13 +96,13 @@ type seedFailure struct {
 }
 
 // bootstrap returns the first bootstrap broker that responds, and a client with it as its only seed.
-func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
+func (c *Connection) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	const abortRequests = false
-	dialOpts, err := a.dialOptions(abortRequests)
+	dialOpts, err := c.dialOptions(abortRequests)
 	if err != nil {
 		return nil, "", err
 	}
-	clients := make([]*kgo.Client, len(a.brokers))
+	clients := make([]*kgo.Client, len(c.brokers))
 	// Close all clients but the one that is returned, whose entry is set to nil.
 	defer func() {
 		for _, client := range clients {
@@ -112,7 +112,7 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 		}
 	}()
 	for i := range clients {
-		if clients[i], err = a.newClient(a.brokers[i:i+1], dialOpts); err != nil {
+		if clients[i], err = c.newClient(c.brokers[i:i+1], dialOpts); err != nil {
 			return nil, "", err
 		}
 	}
@@ -120,37 +120,37 @@ func (a *App) bootstrap(ctx context.Context) (*kgo.Client, string, error) {
 	// If no broker responds, the nodes' health reports may say why. Fetching them is called the diagnosis,
 	// and takes up to diagnosisTimeout. It starts in the background shortly before --timeout expires, so that
 	// the error does not have to wait long for it, but never in the first half of --timeout.
-	diagnosisDelay := max(a.timeout.Duration-diagnosisTimeout*3/4, a.timeout.Duration/2)
+	diagnosisDelay := max(c.timeout.Duration-diagnosisTimeout*3/4, c.timeout.Duration/2)
 	diagnosisCtx, stopDiagnosis := context.WithCancel(ctx)
-	waitDiagnosis := a.diagnose(diagnosisCtx, diagnosisDelay)
+	waitDiagnosis := c.diagnose(diagnosisCtx, diagnosisDelay)
 	defer waitDiagnosis() // runs after stopDiagnosis, and waits for the goroutine to end
 	defer stopDiagnosis()
 
-	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout.Duration)
 	defer cancel()
-	winner, failures := a.pingSeeds(ctx, clients)
+	winner, failures := c.pingSeeds(ctx, clients)
 	if winner >= 0 {
 		client := clients[winner]
 		clients[winner] = nil
-		a.lastSeed.Store(int32(winner))
-		return client, a.brokers[winner], nil
+		c.lastSeed.Store(int32(winner))
+		return client, c.brokers[winner], nil
 	}
 	// If all attempts failed before the timeout, diagnose now instead of waiting for the scheduled start.
 	if ctx.Err() == nil {
-		return nil, "", a.explainBootstrap(failures, func() []NodeReport { return a.diagnoseNow(diagnosisCtx) })
+		return nil, "", c.explainBootstrap(failures, func() []NodeReport { return c.diagnoseNow(diagnosisCtx) })
 	}
-	return nil, "", a.explainBootstrap(failures, waitDiagnosis)
+	return nil, "", c.explainBootstrap(failures, waitDiagnosis)
 }
 
 // pingSeeds returns the index of the first client whose broker responds, or -1 and the failure of each. clients has
-// one entry for each of a.brokers. The attempts start in order and overlap, beginning with a.lastSeed.
-func (a *App) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seedFailure) {
+// one entry for each of c.brokers. The attempts start in order and overlap, beginning with c.lastSeed.
+func (c *Connection) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seedFailure) {
 	type attempt struct {
 		seed int
 		err  error
 	}
 	attempts := make(chan attempt, len(clients))
-	first := int(a.lastSeed.Load())
+	first := int(c.lastSeed.Load())
 	var failures []seedFailure
 	// Each iteration starts the next attempt, if one is left, and waits for a result or for the time to
 	// start another. That time is shortened so that all attempts start in the first half of the timeout.
@@ -160,7 +160,7 @@ func (a *App) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seed
 			seed := (first + started) % len(clients)
 			go func(client *kgo.Client) { attempts <- attempt{seed, client.Ping(ctx)} }(clients[seed])
 			started++
-			startNext = time.After(min(seedDelay, a.timeout.Duration/time.Duration(2*len(clients))))
+			startNext = time.After(min(seedDelay, c.timeout.Duration/time.Duration(2*len(clients))))
 		}
 		select {
 		case <-startNext:
@@ -168,7 +168,7 @@ func (a *App) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seed
 			if result.err == nil {
 				return result.seed, nil
 			}
-			failures = append(failures, seedFailure{a.brokers[result.seed], result.err})
+			failures = append(failures, seedFailure{c.brokers[result.seed], result.err})
 		}
 	}
 	return -1, failures
@@ -176,20 +176,20 @@ func (a *App) pingSeeds(ctx context.Context, clients []*kgo.Client) (int, []seed
 
 // connect returns a client for a command that runs long enough for a broker to hang meanwhile. Requests in
 // flight to a hung broker are aborted and retried, so they must be safe to repeat.
-func (a *App) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error) {
-	seedClient, seed, err := a.bootstrap(ctx)
+func (c *Connection) connect(ctx context.Context, extra ...kgo.Opt) (*kgo.Client, error) {
+	seedClient, seed, err := c.bootstrap(ctx)
 	if err != nil {
 		return nil, err
 	}
 	seedClient.Close()
 	const abortRequests = true
-	dialOpts, err := a.dialOptions(abortRequests)
+	dialOpts, err := c.dialOptions(abortRequests)
 	if err != nil {
 		return nil, err
 	}
 	// The seed has accepted these options, so a broker that closes a new connection is stopping. By default
 	// franz-go takes that for missing TLS or SASL, and fails its records.
-	return a.newClient([]string{seed}, append(dialOpts, kgo.AlwaysRetryEOF()), extra...)
+	return c.newClient([]string{seed}, append(dialOpts, kgo.AlwaysRetryEOF()), extra...)
 }
 
 // isFailover reports whether err comes from a hung broker, a lost connection, or a change of leader or coordinator.

@@ -141,10 +141,10 @@ func TestTopicListAvoidsHungBrokers(t *testing.T) {
 }
 
 func TestEarlyFailureClaimsNoWait(t *testing.T) {
-	a := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
-	defer a.dialer.Close()
+	conn := &Connection{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
+	defer conn.dialer.Close()
 	for _, op := range []string{"dial", "read"} {
-		err := a.explain(&net.OpError{Op: op, Addr: &net.TCPAddr{}, Err: dialer.ErrHung}, "")
+		err := conn.explain(&net.OpError{Op: op, Addr: &net.TCPAddr{}, Err: dialer.ErrHung}, "")
 		if strings.Contains(err.Error(), "within") {
 			t.Error(err)
 		}

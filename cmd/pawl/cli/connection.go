@@ -5,14 +5,13 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/profile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
@@ -35,58 +34,81 @@ func isReadOnly(cmd *cobra.Command) bool {
 	return slices.Contains(readOnlyVerbs, cmd.Name()) && !commits && !createsTopic
 }
 
-// Fork returns an App for another command line, which uses the brokers, credentials and timeout of the running command.
-func (a *App) Fork(out, err io.Writer) *App {
-	return &App{In: strings.NewReader(""), Out: out, Err: err, Getenv: a.Getenv, parent: a}
+// connectionFlags sets up a Connection from the flags, the environment and the profile.
+type connectionFlags struct {
+	console *Console
+	conn    *Connection
+
+	properties  []string // -X
+	profileFlag string
+	parent      *Connection // set by Fork
 }
 
-// resolveConnection sets a.brokers and a.config from the flags, the environment and the profile, in that order.
-func (a *App) resolveConnection(cmd *cobra.Command) (err error) {
-	if p := a.parent; p != nil {
-		a.brokers, a.config, a.timeout = p.brokers, p.config, p.timeout
-		return nil
-	}
-	if a.config, err = loadClientConfig(cmp.Or(a.configFile, a.Getenv(configVariable)), a.properties); err != nil {
+// addTo implements App.ClientFlags.
+func (f *connectionFlags) addTo(cmd *cobra.Command) {
+	flags := cmd.PersistentFlags()
+	flags.StringSliceVarP(&f.conn.brokers, "brokers", "b", nil,
+		"bootstrap brokers, host:port,... (default "+defaultBroker+", or PAWL_BROKERS)")
+	flags.DurationVar(&f.conn.timeout.Duration, "timeout", defaultTimeout, "how long to wait for a broker")
+	flags.BoolVar(&f.console.json, "json", false, "print JSON")
+	flags.StringArrayVarP(&f.properties, "property", "X", nil, "security property as key=value, such as sasl.username=alice; overrides --command-config")
+	flags.StringVar(&f.conn.configFile, "command-config", "", "Kafka client properties file with TLS and SASL settings (default PAWL_COMMAND_CONFIG)")
+	flags.StringVar(&f.profileFlag, "profile", "", "saved connection (default PAWL_PROFILE, or the current profile)")
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		if err := rejectMissingDash(cmd, f.console.args); err != nil {
+			return err
+		}
+		f.conn.timeout.explicit = cmd.Flags().Changed("timeout")
+		if f.conn.timeout.Duration <= 0 {
+			return Usage("--timeout %v: want a positive duration such as 10s", f.conn.timeout.Duration)
+		}
+		err := f.resolveConnection(cmd)
+		f.conn.dialer = dialer.New(dialer.Network(cmd.Context()), f.conn.timeout.Duration)
 		return err
 	}
-	named, err := a.namedBrokers(cmd)
+}
+
+// resolveConnection sets f.conn.brokers and f.conn.config from the flags, the environment and the profile, in that order.
+func (f *connectionFlags) resolveConnection(cmd *cobra.Command) (err error) {
+	if p := f.parent; p != nil {
+		f.conn.brokers, f.conn.config, f.conn.timeout = p.brokers, p.config, p.timeout
+		return nil
+	}
+	if f.conn.config, err = loadClientConfig(cmp.Or(f.conn.configFile, f.console.Getenv(configVariable)), f.properties); err != nil {
+		return err
+	}
+	named, err := f.namedBrokers(cmd)
 	if err != nil {
 		return err
 	}
-	name, err := a.selectProfile(cmd, named)
+	name, err := f.selectProfile(cmd, named)
 	if err == nil && name != profile.None {
-		err = a.applyProfile(cmd, name)
+		err = f.applyProfile(cmd, name)
 	}
-	a.warnOfIgnoredKeys(a.config)
-	a.brokers = strings.Split(cmp.Or(named, strings.Join(a.config.bootstrapServers(), ","), defaultBroker), ",")
+	f.console.warnOfIgnoredKeys(f.conn.config)
+	f.conn.brokers = strings.Split(cmp.Or(named, strings.Join(f.conn.config.bootstrapServers(), ","), defaultBroker), ",")
 	mayBeAddress := func(s string) bool { return !strings.ContainsAny(s, "@;=") }
-	if !slices.ContainsFunc(a.brokers, mayBeAddress) { // a later error would quote the secret
+	if !slices.ContainsFunc(f.conn.brokers, mayBeAddress) { // a later error would quote the secret
 		return Usage("the brokers must be given as host:port; put a user, a password or a connection string in sasl.username and sasl.password")
 	}
-	if flag := a.targetFlag(cmd); flag != "" {
-		a.rewriteAdvice = addTarget(cmd.Root(), flag, a.args...)
-		a.Err = terminal.Rewritten(a.Err, a.rewriteAdvice)
+	if flag := f.targetFlag(cmd); flag != "" {
+		f.console.rewriteAdvice = addTarget(cmd.Root(), flag, f.console.args...)
+		f.console.Err = terminal.Rewritten(f.console.Err, f.console.rewriteAdvice)
 	}
-	if a.profileInUse != "" && !isReadOnly(cmd) {
-		a.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(a.brokers, ",")))
+	if f.conn.profileInUse != "" && !isReadOnly(cmd) {
+		f.console.printNote(fmt.Sprintf("using profile %s (%s)", name, strings.Join(f.conn.brokers, ",")))
 	}
 	return err
 }
 
-// hasVariable reports whether an environment variable is set, even to the empty string.
-func (a *App) hasVariable(name string) bool {
-	value, isSet := os.LookupEnv(name)
-	return a.Getenv(name) != "" || isSet && value == ""
-}
-
 // namedBrokers returns the list in --brokers, PAWL_BROKERS or bootstrap.servers, or "" if none of them is present.
-func (a *App) namedBrokers(cmd *cobra.Command) (string, error) {
-	list, problem := strings.Join(a.config.bootstrapServers(), ","), serversKey+" is empty, or differs from metadata.broker.list"
-	switch _, isInConfig := a.config[serversKey]; {
+func (f *connectionFlags) namedBrokers(cmd *cobra.Command) (string, error) {
+	list, problem := strings.Join(f.conn.config.bootstrapServers(), ","), serversKey+" is empty, or differs from metadata.broker.list"
+	switch _, isInConfig := f.conn.config[serversKey]; {
 	case cmd.Flags().Changed("brokers"):
-		list, problem = strings.Join(a.brokers, ","), "--brokers has an empty address"
-	case a.hasVariable(brokersVariable):
-		list, problem = a.Getenv(brokersVariable), brokersVariable+" has an empty address"
+		list, problem = strings.Join(f.conn.brokers, ","), "--brokers has an empty address"
+	case f.console.hasVariable(brokersVariable):
+		list, problem = f.console.Getenv(brokersVariable), brokersVariable+" has an empty address"
 	case !isInConfig:
 		return "", nil
 	}
@@ -105,22 +127,22 @@ func isSchemaCommand(cmd *cobra.Command) bool {
 //
 // A client file may be meant for a cluster that it names with a misspelled or foreign key. Beside one, neither the
 // current profile nor the default address applies.
-func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, error) {
+func (f *connectionFlags) selectProfile(cmd *cobra.Command, namedBrokers string) (string, error) {
 	byFlag := cmd.Flags().Changed("profile")
-	name := a.profileFlag
+	name := f.profileFlag
 	switch {
-	case byFlag && len(a.brokers) > 0:
+	case byFlag && len(f.conn.brokers) > 0:
 		return name, nil
 	case byFlag:
-	case len(a.brokers) > 0 || cmd.Annotations[profile.OnlyByFlag] != "":
+	case len(f.conn.brokers) > 0 || cmd.Annotations[profile.OnlyByFlag] != "":
 		return profile.None, nil
 	default:
-		name = profile.Default(a.Getenv)
+		name = profile.Default(f.console.Getenv)
 	}
-	hasFile := a.configFile != "" || a.hasVariable(configVariable)
-	isChosen := name != profile.None && (byFlag || a.Getenv(profile.Variable) != "")
+	hasFile := f.conn.configFile != "" || f.console.hasVariable(configVariable)
+	isChosen := name != profile.None && (byFlag || f.console.Getenv(profile.Variable) != "")
 	if hasFile && !isChosen && namedBrokers == "" {
-		namesRegistry := cmd.Flags().Changed("registry") || a.Getenv(registryVariable)+a.config[registryKey] != ""
+		namesRegistry := cmd.Flags().Changed("registry") || f.console.Getenv(registryVariable)+f.conn.config[registryKey] != ""
 		if isSchemaCommand(cmd) && namesRegistry {
 			return profile.None, nil
 		}
@@ -128,9 +150,9 @@ func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, er
 	}
 	override := namedBrokers
 	if isSchemaCommand(cmd) && !cmd.Flags().Changed("registry") {
-		override = cmp.Or(a.Getenv(registryVariable), override)
+		override = cmp.Or(f.console.Getenv(registryVariable), override)
 	}
-	isEmpty := a.hasVariable(profile.Variable) && a.Getenv(profile.Variable) == ""
+	isEmpty := f.console.hasVariable(profile.Variable) && f.console.Getenv(profile.Variable) == ""
 	if isEmpty && !byFlag && override == "" {
 		return "", Usage("%s is empty: want the name of a profile, or %s", profile.Variable, profile.None)
 	}
@@ -138,7 +160,7 @@ func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, er
 		return name, nil
 	}
 	if byFlag {
-		if _, err := a.profiles().File(name); err != nil {
+		if _, err := f.console.profiles().File(name); err != nil {
 			return "", err
 		}
 		if !isReadOnly(cmd) { // either choice might change the wrong cluster
@@ -147,48 +169,46 @@ func (a *App) selectProfile(cmd *cobra.Command, namedBrokers string) (string, er
 		}
 	}
 	if isChosen || !isReadOnly(cmd) {
-		a.printNote(fmt.Sprintf("using %s, which overrides profile %s", override, name))
+		f.console.printNote(fmt.Sprintf("using %s, which overrides profile %s", override, name))
 	}
 	return profile.None, nil
 }
 
-func (a *App) profiles() profile.Store { return profile.Locate(a.Getenv) }
-
-// applyProfile fills in what a.config lacks. Beside --command-config it adds only the addresses, because a login has
+// applyProfile fills in what f.conn.config lacks. Beside --command-config it adds only the addresses, because a login has
 // several spellings, of which the profile's might win.
-func (a *App) applyProfile(cmd *cobra.Command, name string) error {
-	config, err := a.loadProfile(name)
-	if isCurrent := !cmd.Flags().Changed("profile") && a.Getenv(profile.Variable) == ""; err != nil && isCurrent {
-		return fmt.Errorf("%w; %s selects it, until you run pawl profile use none", err, a.profiles().CurrentFile())
+func (f *connectionFlags) applyProfile(cmd *cobra.Command, name string) error {
+	config, err := loadProfile(f.console.profiles(), name)
+	if isCurrent := !cmd.Flags().Changed("profile") && f.console.Getenv(profile.Variable) == ""; err != nil && isCurrent {
+		return fmt.Errorf("%w; %s selects it, until you run pawl profile use none", err, f.console.profiles().CurrentFile())
 	}
 	if err != nil {
 		return err
 	}
-	if a.configFile != "" {
+	if f.conn.configFile != "" {
 		maps.DeleteFunc(config, func(key, _ string) bool { return key != serversKey && key != registryKey })
-	} else if a.Getenv(configVariable) != "" { // its login may be for another cluster
-		a.printNote("ignoring PAWL_COMMAND_CONFIG beside profile " + name + "; to use both, give the file with --command-config")
-		if a.config, err = loadClientConfig("", a.properties); err != nil {
+	} else if f.console.Getenv(configVariable) != "" { // its login may be for another cluster
+		f.console.printNote("ignoring PAWL_COMMAND_CONFIG beside profile " + name + "; to use both, give the file with --command-config")
+		if f.conn.config, err = loadClientConfig("", f.properties); err != nil {
 			return err
 		}
 	}
-	a.withholdRegistryLogin(cmd, name, config)
-	if err := config.override(a.config); err != nil {
+	f.withholdRegistryLogin(cmd, name, config)
+	if err := config.override(f.conn.config); err != nil {
 		return err
 	}
-	a.config, a.profileInUse = config, name
+	f.conn.config, f.conn.profileInUse = config, name
 	return nil
 }
 
 // withholdRegistryLogin removes the registry's credentials from a profile if they would go to an address that it lacks.
 // As for the brokers, the command line must name both the profile and such an address.
-func (a *App) withholdRegistryLogin(cmd *cobra.Command, name string, saved clientConfig) {
+func (f *connectionFlags) withholdRegistryLogin(cmd *cobra.Command, name string, saved clientConfig) {
 	flag := cmd.Flag("registry")
 	if flag == nil {
 		return
 	}
-	property := a.config[registryKey]
-	address := cmp.Or(flag.Value.String(), a.Getenv(registryVariable), property)
+	property := f.conn.config[registryKey]
+	address := cmp.Or(flag.Value.String(), f.console.Getenv(registryVariable), property)
 	// The registry's client sends credentials only to the servers in the property.
 	isConfined := saved[registryKey] != "" && cmp.Or(property, saved[registryKey]) == saved[registryKey]
 	isExplicit := cmd.Flags().Changed("profile") && (flag.Changed || property != "")
@@ -200,12 +220,12 @@ func (a *App) withholdRegistryLogin(cmd *cobra.Command, name string, saved clien
 		return key != registryKey && slices.Contains(registryclient.PropertyKeys, key)
 	})
 	if len(saved) < count {
-		a.printNote(fmt.Sprintf("profile %s does not list this registry; to send its login there, give both --profile and --registry", name))
+		f.console.printNote(fmt.Sprintf("profile %s does not list this registry; to send its login there, give both --profile and --registry", name))
 	}
 }
 
-func (a *App) loadProfile(name string) (clientConfig, error) {
-	file, err := a.profiles().File(name)
+func loadProfile(profiles profile.Store, name string) (clientConfig, error) {
+	file, err := profiles.File(name)
 	if err != nil {
 		return nil, err
 	}

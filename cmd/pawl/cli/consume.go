@@ -45,7 +45,13 @@ type consumeFlags struct {
 	decode     decodeFlags
 }
 
-func (a *App) consumeCommand() *cobra.Command {
+// consumeCommand implements pawl consume.
+type consumeCommand struct {
+	console *Console
+	conn    *Connection
+}
+
+func (cc consumeCommand) command(connFlags *connectionFlags) *cobra.Command {
 	var f consumeFlags
 	cmd := &cobra.Command{
 		Use: "consume TOPIC", Short: "Consume and print records", Args: Positional("TOPIC"),
@@ -81,10 +87,10 @@ Format verbs: ` + formatHelp + `.`,
 				return err
 			}
 			f.untilEnd = f.untilEnd || f.last > 0 && !f.follow
-			return a.consumeTopic(cmd.Context(), args[0], f)
+			return cc.consumeTopic(cmd.Context(), args[0], f)
 		},
 	}
-	a.ClientFlags(cmd)
+	connFlags.addTo(cmd)
 	flags := cmd.Flags()
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this `list` of partitions, such as 0,2 (default all)")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, a time (2006-01-02T15:04:05Z, 2006-01-02), or an age (15m)")
@@ -164,7 +170,7 @@ func (f consumeFlags) validate() error {
 // plainWord matches the formats that result from -f json and -from-beginning.
 var plainWord = regexp.MustCompile(`^\w[\w=-]+$`)
 
-func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) error {
+func (cc consumeCommand) consumeTopic(ctx context.Context, topic string, f consumeFlags) error {
 	if err := f.validate(); err != nil {
 		return err
 	}
@@ -177,9 +183,9 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		return err
 	}
 	if plainWord.MatchString(f.format) {
-		fmt.Fprintf(a.Err, "warning: the format %q has no verb such as %%v, so it is printed in place of each record; did you mean --json, or --from start?\n", f.format)
+		fmt.Fprintf(cc.console.Err, "warning: the format %q has no verb such as %%v, so it is printed in place of each record; did you mean --json, or --from start?\n", f.format)
 	}
-	decoder, err := a.newRecordDecoder(f.decode)
+	decoder, err := cc.newRecordDecoder(f.decode)
 	if err != nil {
 		return err
 	}
@@ -189,7 +195,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	if f.isolationLevel() == kclient.ReadCommitted {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	ends, starts, err := a.resolveRange(ctx, topic, f, from)
+	ends, starts, err := cc.resolveRange(ctx, topic, f, from)
 	if err != nil {
 		return err
 	}
@@ -206,7 +212,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 	var acks acknowledgements
 	switch {
 	case f.share:
-		if err := a.checkShareGroup(ctx, f.group); err != nil {
+		if err := cc.checkShareGroup(ctx, f.group); err != nil {
 			return err
 		}
 		opts = append(opts, f.shareOptions(topic, &acks)...)
@@ -221,20 +227,20 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	logins := &loginHook{app: a, stop: stop, rejectedSince: map[int32]time.Time{}}
+	logins := &loginHook{warnings: cc.console.Err, timeout: cc.conn.timeout.Duration, stop: stop, rejectedSince: map[int32]time.Time{}}
 	connect := func(overrides ...kgo.Opt) (*kgo.Client, error) {
-		return a.connect(ctx, slices.Concat(opts, overrides, []kgo.Opt{kgo.WithHooks(logins)})...)
+		return cc.conn.connect(ctx, slices.Concat(opts, overrides, []kgo.Opt{kgo.WithHooks(logins)})...)
 	}
 	client, err := connect()
 	if err != nil {
 		return err
 	}
-	out := a.Out
-	if !a.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
+	out := cc.console.Out
+	if !cc.console.json && len(decoder.parts) == 0 { // records and --format are the user's own bytes
 		out = terminal.Raw(out)
 	}
 	p := &printer{
-		app: a, client: client, connect: connect, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
+		console: cc.console, conn: cc.conn, client: client, connect: connect, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
 		endOffsets: ends, nextOffsets: map[int32]int64{}, begun: map[int32]bool{},
 		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, logins: logins,
 	}
@@ -246,7 +252,7 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 		err = p.overtaken
 	}
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
-		return cmp.Or(a.checkConsumerGroup(ctx, f.group), err)
+		return cmp.Or(cc.checkConsumerGroup(ctx, f.group), err)
 	}
 	if err == nil && p.malformed > 0 {
 		return fmt.Errorf("topic %s: %s could not be decoded: see the bytes without --decode and --decode-key", topic, plural.Count(p.malformed, "record"))
@@ -255,10 +261,10 @@ func (a *App) consumeTopic(ctx context.Context, topic string, f consumeFlags) er
 }
 
 // checkConsumerGroup returns an error if the group is of a type that a consumer cannot join.
-func (a *App) checkConsumerGroup(ctx context.Context, group string) error {
+func (cc consumeCommand) checkConsumerGroup(ctx context.Context, group string) error {
 	var groupType string
 	// If this fails, the type stays unknown and the caller reports its own error.
-	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+	_ = cc.conn.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		d, err := findGroup(ctx, client, group)
 		if err == nil {
 			groupType = d.Type
@@ -276,12 +282,12 @@ func (a *App) checkConsumerGroup(ctx context.Context, group string) error {
 
 // resolveRange returns the start offset of each partition to read. With --until-end it also returns ends, the end
 // offset of each of those that has something to read.
-func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
+func (cc consumeCommand) resolveRange(ctx context.Context, topic string, f consumeFlags, from position) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
 	if f.last > 0 {
-		return a.resolveLast(ctx, topic, f)
+		return cc.resolveLast(ctx, topic, f)
 	}
 	starts = map[int32]kgo.Offset{}
-	err = a.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
+	err = cc.conn.WithClient(ctx, topic, func(ctx context.Context, client *kgo.Client) error {
 		set, err := selectPartitions(ctx, client, topic, f.partitions)
 		if err != nil {
 			return err
@@ -308,7 +314,7 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 		if !f.untilEnd || from.atEnd { // from the end, no partition has anything to read
 			return nil
 		}
-		ends, err = a.listEnds(ctx, set, f, resolved)
+		ends, err = cc.listEnds(ctx, set, f, resolved)
 		maps.DeleteFunc(ends, func(p int32, end int64) bool { return resolved[p] >= end })
 		return err
 	})
@@ -317,7 +323,8 @@ func (a *App) resolveRange(ctx context.Context, topic string, f consumeFlags, fr
 
 // printer prints what a client consumes.
 type printer struct {
-	app         *App
+	console     *Console
+	conn        *Connection
 	client      *kgo.Client
 	connect     func(overrides ...kgo.Opt) (*kgo.Client, error) // returns another client like the first
 	topic       string
@@ -350,8 +357,8 @@ func (p *printer) run(ctx context.Context) error {
 	idleSince := time.Now()
 	for {
 		pollCtx, cancel := ctx, context.CancelFunc(func() {})
-		if p.app.timeout.explicit {
-			pollCtx, cancel = context.WithDeadline(ctx, idleSince.Add(p.app.timeout.Duration))
+		if p.conn.timeout.explicit {
+			pollCtx, cancel = context.WithDeadline(ctx, idleSince.Add(p.conn.timeout.Duration))
 		}
 		fetches := p.poll(ctx, pollCtx)
 		timedOut := pollCtx.Err() != nil
@@ -362,11 +369,11 @@ func (p *printer) run(ctx context.Context) error {
 		err = cmp.Or(err, flushErr, commitErr)
 		switch {
 		case err != nil:
-			return p.app.explain(err, p.topic)
+			return p.conn.explain(err, p.topic)
 		case done:
 			return nil
 		case errors.Is(context.Cause(ctx), kerr.SaslAuthenticationFailed):
-			return p.app.explain(context.Cause(ctx), p.topic)
+			return p.conn.explain(context.Cause(ctx), p.topic)
 		case ctx.Err() != nil: // interrupted
 			return p.errIfIncomplete("interrupted")
 		case fetches.NumRecords() > 0:
@@ -376,9 +383,9 @@ func (p *printer) run(ctx context.Context) error {
 			idleSince = time.Now()
 		case timedOut:
 			if err := p.logins.err(); err != nil {
-				return p.app.explain(err, p.topic)
+				return p.conn.explain(err, p.topic)
 			}
-			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.app.timeout.Duration))
+			return p.errIfIncomplete(fmt.Sprintf("no records for %v", p.conn.timeout.Duration))
 		}
 	}
 }
@@ -458,7 +465,7 @@ func (p *printer) advance(r *kgo.Record) (printable bool) {
 
 func (p *printer) printRecord(r *kgo.Record) error {
 	r.Timestamp = fixTimestampOverflow(r.Timestamp)
-	if p.app.json {
+	if p.console.json {
 		encoder := json.NewEncoder(p.out)
 		encoder.SetEscapeHTML(false)
 		line := recordjson.From(r)

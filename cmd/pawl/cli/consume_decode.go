@@ -46,14 +46,14 @@ type recordDecoder struct {
 	codec    *serde.Codec
 }
 
-func (a *App) newRecordDecoder(f decodeFlags) (d recordDecoder, err error) {
+func (cc consumeCommand) newRecordDecoder(f decodeFlags) (d recordDecoder, err error) {
 	if d.parts = f.parts(); len(d.parts) == 0 {
 		if f.registry != "" {
 			return d, Usage("--registry needs --decode or --decode-key")
 		}
 		return d, nil
 	}
-	if d.registry, err = a.Registry(f.registry); err != nil {
+	if d.registry, err = cc.conn.Registry(f.registry); err != nil {
 		return d, err
 	}
 	d.codec = recordcodec.NewCodec(d.registry)
@@ -103,7 +103,7 @@ func (p *printer) decodeAndPrint(ctx context.Context, r *kgo.Record) (malformed 
 		return false, fmt.Errorf("topic %s: stopped before partition %d offset %d: %w", p.topic, r.Partition, r.Offset, err)
 	}
 	p.malformed++
-	fmt.Fprint(p.app.Err, advice.Sprintf("pawl: topic %s: skipped partition %d offset %d: %s; for its bytes, run: "+
+	fmt.Fprint(p.console.Err, advice.Sprintf("pawl: topic %s: skipped partition %d offset %d: %s; for its bytes, run: "+
 		"`pawl consume %[1]s --partition %[2]d --from %[3]d --count 1 --isolation read_uncommitted --json`\n",
 		p.topic, r.Partition, r.Offset, oneLine(err)))
 	return true, nil

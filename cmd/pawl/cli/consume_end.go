@@ -28,7 +28,7 @@ const (
 
 // listEnds returns the offsets at which the partitions end for the isolation level. If the command is to stop there, it
 // notes the offsets from starts on that an open transaction withholds.
-func (a *App) listEnds(ctx context.Context, set partitionSet, f consumeFlags, starts map[int32]int64) (map[int32]int64, error) {
+func (cc consumeCommand) listEnds(ctx context.Context, set partitionSet, f consumeFlags, starts map[int32]int64) (map[int32]int64, error) {
 	// The high watermarks come first, so that a record which arrives between the lookups does not seem withheld.
 	highWatermarks, err := set.listOffsets(ctx, kclient.Latest, kclient.ReadUncommitted)
 	if err != nil || f.isolationLevel() == kclient.ReadUncommitted {
@@ -40,7 +40,7 @@ func (a *App) listEnds(ctx context.Context, set partitionSet, f consumeFlags, st
 	}
 	for _, p := range set.partitions {
 		if first := max(ends[p], starts[p]); first < highWatermarks[p] {
-			fmt.Fprintf(a.Err, "note: topic %s: offsets %d-%d of partition %d are left out, because a transaction is open at offset %d: "+
+			fmt.Fprintf(cc.console.Err, "note: topic %s: offsets %d-%d of partition %d are left out, because a transaction is open at offset %d: "+
 				"repeat the command once it has ended; see pawl txn list\n", set.topic.Name, first, highWatermarks[p]-1, p, ends[p])
 		}
 	}
@@ -79,7 +79,7 @@ func (p *printer) finishPartition(partition int32) {
 // fetched here directly. It stops at the first error, leaving the rest to the next call; the consumer itself
 // reports errors that persist.
 func (p *printer) finishEmptyTails(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
+	ctx, cancel := context.WithTimeout(ctx, p.conn.timeout.Duration)
 	defer cancel()
 	topic, err := findLeaders(ctx, p.client, p.topic)
 	if err != nil {
@@ -128,7 +128,7 @@ func (p *printer) noteStart(partition int32, start int64) {
 func (p *printer) reportStorageError(partition int32, offset int64, err error) {
 	if errors.Is(err, kerr.KafkaStorageError) && !slices.Contains(p.unreadable, partition) {
 		p.unreadable = append(p.unreadable, partition)
-		fmt.Fprintf(p.app.Err, "pawl: topic %s: partition %d: KAFKA_STORAGE_ERROR at offset %d; retrying. See pawl cluster health\n", p.topic, partition, offset)
+		fmt.Fprintf(p.console.Err, "pawl: topic %s: partition %d: KAFKA_STORAGE_ERROR at offset %d; retrying. See pawl cluster health\n", p.topic, partition, offset)
 	}
 }
 

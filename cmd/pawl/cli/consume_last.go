@@ -32,31 +32,31 @@ func (f consumeFlags) validateLast(changed func(flag string) bool) error {
 }
 
 // resolveLast is resolveRange for --last.
-func (a *App) resolveLast(
+func (cc consumeCommand) resolveLast(
 	ctx context.Context, topic string, f consumeFlags,
 ) (ends map[int32]int64, starts map[int32]kgo.Offset, err error) {
-	client, err := a.connect(ctx, kgo.BrokerMaxReadBytes(maxFrameBytes))
+	client, err := cc.conn.connect(ctx, kgo.BrokerMaxReadBytes(maxFrameBytes))
 	if err != nil {
 		return nil, nil, err
 	}
 	defer client.Close()
-	listCtx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+	listCtx, cancel := context.WithTimeout(ctx, cc.conn.timeout.Duration)
 	defer cancel()
 	set, err := selectPartitions(listCtx, client, topic, f.partitions)
 	if err != nil {
-		return nil, nil, a.explain(err, topic)
+		return nil, nil, cc.conn.explain(err, topic)
 	}
 	logStarts, startErr := set.listOffsets(listCtx, kclient.Earliest, kclient.ReadUncommitted)
-	ends, endErr := a.listEnds(listCtx, set, f, logStarts)
+	ends, endErr := cc.listEnds(listCtx, set, f, logStarts)
 	if err := cmp.Or(startErr, endErr); err != nil {
-		return nil, nil, a.explain(err, topic)
+		return nil, nil, cc.conn.explain(err, topic)
 	}
 	starts = map[int32]kgo.Offset{}
 	for _, p := range set.partitions {
-		t := tail{client, set.topic.Route(p), f.isolationLevel(), a.timeout.Duration}
+		t := tail{client, set.topic.Route(p), f.isolationLevel(), cc.conn.timeout.Duration}
 		start, err := t.find(ctx, logStarts[p], ends[p], f.last)
 		if err != nil {
-			return nil, nil, a.explain(fmt.Errorf("partition %d: %w", p, err), topic)
+			return nil, nil, cc.conn.explain(fmt.Errorf("partition %d: %w", p, err), topic)
 		}
 		starts[p] = kgo.NewOffset().At(start)
 		if start >= ends[p] {

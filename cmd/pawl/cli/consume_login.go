@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -19,8 +20,9 @@ import (
 // has rejected every login for --timeout, unless a fetch was served meanwhile. A restart does not count, because a
 // starting broker closes the connection instead.
 type loginHook struct {
-	app  *App
-	stop context.CancelCauseFunc
+	warnings io.Writer
+	timeout  time.Duration // --timeout
+	stop     context.CancelCauseFunc
 
 	warnOfProvider sync.Once
 
@@ -33,19 +35,19 @@ func (h *loginHook) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if errors.Is(err, security.ErrTokenEndpoint) {
-		h.warnOfProvider.Do(func() { fmt.Fprintf(h.app.Err, "warning: cannot get a new token; retrying: %v\n", err) })
+		h.warnOfProvider.Do(func() { fmt.Fprintf(h.warnings, "warning: cannot get a new token; retrying: %v\n", err) })
 	}
 	if !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		delete(h.rejectedSince, broker.NodeID)
 		return
 	}
 	if h.rejection == nil {
-		fmt.Fprintf(h.app.Err, "warning: cannot log in any more, so a token or password may have expired; retrying: %v\n", err)
+		fmt.Fprintf(h.warnings, "warning: cannot log in any more, so a token or password may have expired; retrying: %v\n", err)
 	}
 	h.rejection = err
 	if since, ok := h.rejectedSince[broker.NodeID]; !ok {
 		h.rejectedSince[broker.NodeID] = time.Now()
-	} else if time.Since(since) >= h.app.timeout.Duration {
+	} else if time.Since(since) >= h.timeout {
 		h.stop(err)
 	}
 }

@@ -60,7 +60,7 @@ func TestRestartOrFetchOutweighsARejectedLogin(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := &loginHook{
-				app: &App{Err: io.Discard, timeout: timeoutFlag{Duration: defaultTimeout}}, rejectedSince: map[int32]time.Time{},
+				warnings: io.Discard, timeout: defaultTimeout, rejectedSince: map[int32]time.Time{},
 				stop: func(error) { t.Errorf("stopped despite a %s", name) },
 			}
 			for range 2 {
@@ -80,7 +80,7 @@ func TestRestartOrFetchOutweighsARejectedLogin(t *testing.T) {
 
 func TestConsumeWarnsOnceOfAFailingProvider(t *testing.T) {
 	var stderr strings.Builder
-	h := &loginHook{app: &App{Err: &stderr}, stop: func(err error) { t.Errorf("stopped by %v", err) }}
+	h := &loginHook{warnings: &stderr, stop: func(err error) { t.Errorf("stopped by %v", err) }}
 	for range 2 {
 		h.OnBrokerConnect(kgo.BrokerMetadata{}, 0, nil, security.ErrTokenEndpoint)
 	}

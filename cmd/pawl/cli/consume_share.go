@@ -78,8 +78,8 @@ func (p *printer) narrowShareFetches() error {
 }
 
 // checkShareGroup returns an error unless a share consumer can join the group. franz-go would retry forever.
-func (a *App) checkShareGroup(ctx context.Context, group string) error {
-	return a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+func (cc consumeCommand) checkShareGroup(ctx context.Context, group string) error {
+	return cc.conn.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
 		return retryFailover(ctx, func() error {
 			d, err := findGroup(ctx, client, group)
 			if err != nil {
@@ -115,7 +115,7 @@ func (a *acknowledgements) flush(ctx context.Context, client *kgo.Client) error 
 // awaitAcknowledgements waits for the acknowledgements of the printed records, even after an interrupt. They fail
 // whenever a leader changes, so without --count a failure is only a warning.
 func (p *printer) awaitAcknowledgements(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.app.timeout.Duration)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.conn.timeout.Duration)
 	defer cancel()
 	err := p.acks.flush(ctx, p.client)
 	if err == nil {
@@ -125,6 +125,6 @@ func (p *printer) awaitAcknowledgements(ctx context.Context) error {
 	if p.flags.count > 0 {
 		return err
 	}
-	fmt.Fprintf(p.app.Err, "warning: %v\n", err)
+	fmt.Fprintf(p.console.Err, "warning: %v\n", err)
 	return nil
 }

@@ -31,8 +31,8 @@ func TestConsumeKeepsWaitingAfterARetriableError(t *testing.T) {
 	}
 	defer client.Close()
 
-	p := &printer{app: new(App), logins: new(loginHook), client: client, topic: "t", flags: consumeFlags{count: 1}, out: bufio.NewWriter(io.Discard)}
-	p.app.timeout.Duration, p.app.timeout.explicit = time.Minute, true
+	p := &printer{console: new(Console), conn: new(Connection), logins: new(loginHook), client: client, topic: "t", flags: consumeFlags{count: 1}, out: bufio.NewWriter(io.Discard)}
+	p.conn.timeout.Duration, p.conn.timeout.explicit = time.Minute, true
 	if err := p.run(t.Context()); err != nil || p.printed != 1 {
 		t.Errorf("printed %d records: %v", p.printed, err)
 	}

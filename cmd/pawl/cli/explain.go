@@ -34,7 +34,7 @@ func markDeletion(err error) error {
 // explainBootstrap explains why no bootstrap broker could be used. It reports the most informative kind of
 // failure, in the order of the constants below, and names only the brokers that failed in that way.
 // waitDiagnosis waits for the nodes' health reports, which may show that there is no active controller.
-func (a *App) explainBootstrap(failures []seedFailure, waitDiagnosis func() []NodeReport) error {
+func (c *Connection) explainBootstrap(failures []seedFailure, waitDiagnosis func() []NodeReport) error {
 	const (
 		rejected = iota
 		disconnected
@@ -55,7 +55,7 @@ func (a *App) explainBootstrap(failures []seedFailure, waitDiagnosis func() []No
 	}
 	chosen := slices.MinFunc(failures, func(x, y seedFailure) int { return kind(x) - kind(y) })
 	var failedSeeds []string
-	for _, addr := range a.brokers {
+	for _, addr := range c.brokers {
 		if slices.ContainsFunc(failures, func(f seedFailure) bool { return f.addr == addr && kind(f) == kind(chosen) }) {
 			failedSeeds = append(failedSeeds, addr)
 		}
@@ -66,48 +66,48 @@ func (a *App) explainBootstrap(failures []seedFailure, waitDiagnosis func() []No
 		if err := explainNoController(chosen.err, waitDiagnosis()); err != nil {
 			return err
 		}
-		return a.noResponseError(addrs, chosen.err)
+		return c.noResponseError(addrs, chosen.err)
 	case unreachable:
 		return noBrokerError(addrs, chosen.err)
 	}
-	return a.explainFirstRequest(addrs, chosen.err)
+	return c.explainFirstRequest(addrs, chosen.err)
 }
 
 // explainFirstRequest is explainAt for the first request, where a disconnect suggests a connection limit or
 // the wrong security protocol. A client cannot tell them apart.
-func (a *App) explainFirstRequest(addrs string, err error) error {
+func (c *Connection) explainFirstRequest(addrs string, err error) error {
 	if !isDisconnect(err) {
-		return a.explainAt(addrs, err, "")
+		return c.explainAt(addrs, err, "")
 	}
 	if closed, ok := errors.AsType[*kgo.ErrFirstReadEOF](err); ok {
 		err = closed.Unwrap() // franz-go's text blames TLS or SASL alone
 	}
 	advice := "it may have reached a connection limit such as max.connections, which its log would show; " +
 		"if it requires TLS or SASL, give matching settings with --command-config or -X"
-	if a.configFile == "" && a.profileInUse == "" && a.Getenv(configVariable) != "" {
+	if c.configFile == "" && c.profileInUse == "" && c.console.Getenv(configVariable) != "" {
 		advice += "; if it requires neither, unset PAWL_COMMAND_CONFIG"
 	}
 	return fmt.Errorf("%s closed the connection (%w): %s", addrs, err, advice)
 }
 
 // explain says where an error happened and what to do about it. It returns nil for nil.
-func (a *App) explain(err error, topic string) error {
-	return a.explainAt(strings.Join(a.brokers, ","), err, topic)
+func (c *Connection) explain(err error, topic string) error {
+	return c.explainAt(strings.Join(c.brokers, ","), err, topic)
 }
 
 // explainAt is explain for the cluster at addrs. An error that is the fault of one broker
 // names that broker instead. After a timeout it contacts the brokers, for up to diagnosisTimeout.
-func (a *App) explainAt(addrs string, err error, topic string) error {
+func (c *Connection) explainAt(addrs string, err error, topic string) error {
 	// Look for the cause of a timeout: first a missing controller, according to the nodes' health reports,
 	// then brokers that have not responded to the dialer's liveness probes.
 	if isTimeout(err) || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kgo.ErrRecordTimeout) {
-		silent := a.dialer.Unresponsive()
-		reports := a.diagnoseNow(context.Background())
+		silent := c.dialer.Unresponsive()
+		reports := c.diagnoseNow(context.Background())
 		if explained := explainNoController(err, reports); explained != nil {
 			return explained
 		}
 		if len(silent) > 0 {
-			return fmt.Errorf("%s%w", topicPrefix(topic), a.noResponseError(strings.Join(silent, ","), err))
+			return fmt.Errorf("%s%w", topicPrefix(topic), c.noResponseError(strings.Join(silent, ","), err))
 		}
 	}
 
@@ -120,7 +120,7 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case topic != "" && errors.Is(err, kerr.UnknownTopicID):
 		return advice.Errorf("topic %s: deleted, and possibly re-created, during the command: see `pawl topic describe %s`", topic, topic)
 	case topic != "" && errors.Is(err, kerr.UnknownTopicOrPartition):
-		if advice := a.undeleteAdvice(topic); advice != "" {
+		if advice := c.undeleteAdvice(topic); advice != "" {
 			return fmt.Errorf("topic %s: %s", topic, advice)
 		}
 		if errors.Is(err, errNothingToDelete) {
@@ -136,11 +136,11 @@ func (a *App) explainAt(addrs string, err error, topic string) error {
 	case securityAdvice(err) != "":
 		return forAdministrator{fmt.Errorf("%s%w%s: %s", topicPrefix(topic), err, brokersSuffix(addrs, err), securityAdvice(err))}
 	case dialFailed && netErr.Timeout():
-		return a.noResponseError(netErr.Addr.String(), err)
+		return c.noResponseError(netErr.Addr.String(), err)
 	case isTimeout(err) && !timeoutElapsed(err):
 		return fmt.Errorf("%sa request timed out (%w): %s", topicPrefix(topic), err, timeoutAdvice)
 	case isTimeout(err): // the broker may be healthy and waiting for another, so its address is left out
-		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", topicPrefix(topic), a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
+		return fmt.Errorf("%sthe command did not complete within %v (%w): %s", topicPrefix(topic), c.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 	case isBrokerErr && brokerErr.Retriable:
 		return fmt.Errorf("%s%w%s: %s", topicPrefix(topic), err, brokersSuffix(addrs, err), brokerErrorAdvice(brokerErr))
 	case dialFailed:
@@ -166,11 +166,11 @@ func timeoutElapsed(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, kgo.ErrRecordTimeout)
 }
 
-func (a *App) noResponseError(addrs string, err error) error {
+func (c *Connection) noResponseError(addrs string, err error) error {
 	if !timeoutElapsed(err) {
 		return fmt.Errorf("no response from %s (%w): %s", addrs, err, timeoutAdvice)
 	}
-	return fmt.Errorf("no response from %s within %v (%w): %s", addrs, a.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
+	return fmt.Errorf("no response from %s within %v (%w): %s", addrs, c.timeout.Duration, context.DeadlineExceeded, timeoutAdvice)
 }
 
 func noBrokerError(addrs string, err error) error {

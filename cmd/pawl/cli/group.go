@@ -22,20 +22,26 @@ import (
 	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
-func (a *App) groupCommand() *cobra.Command {
+// groupCommands implements pawl group.
+type groupCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (gc groupCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "group", Short: "Manage consumer groups, share groups and streams groups",
 		Example: `  pawl group list
   pawl group seek billing --topic orders --to start`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
-	cmd.AddCommand(a.groupList(), a.groupDescribe(), a.groupConfig(), a.groupSeek(), a.groupRedrive(), a.groupDelete())
+	connFlags.addTo(cmd)
+	cmd.AddCommand(gc.groupList(), gc.groupDescribe(), gc.groupConfig(), gc.groupSeek(), gc.groupRedrive(), gc.groupDelete())
 	return cmd
 }
 
-func (a *App) groupList() *cobra.Command {
-	wide := wideFlag{app: a}
+func (gc groupCommands) groupList() *cobra.Command {
+	wide := wideFlag{console: gc.console}
 	cmd := &cobra.Command{
 		Use: "list", Short: "List groups of all types",
 		Long: `List groups of all types. A group's lag covers the topics that you may describe.
@@ -43,11 +49,11 @@ It is "-", or null in JSON, if the group has no partition there or its lag is un
 It ends with "+", or has lag_incomplete in JSON, if it is only a lower bound.`,
 		Args: Positional(), Example: "  pawl group list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return gc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				if err := awaitBrokers(ctx, client); err != nil {
 					return err
 				}
-				groups, err := a.Admin(client).ListGroups(ctx)
+				groups, err := gc.conn.Admin(client).ListGroups(ctx)
 				if err != nil {
 					return err
 				}
@@ -62,7 +68,7 @@ It ends with "+", or has lag_incomplete in JSON, if it is only a lower bound.`,
 				for _, g := range groups.Sorted() {
 					lines = append(lines, line{g.Group, g.State, g.GroupType, lags[g.Group]})
 				}
-				return a.Print(lines, func(w io.Writer) {
+				return gc.console.Print(lines, func(w io.Writer) {
 					Row(w, wide.cells("GROUP", "STATE", "TYPE", "LAG")...)
 					for _, l := range lines {
 						Row(w, wide.cells(l.Group, l.State, l.Type, l.cell())...)
@@ -80,7 +86,7 @@ type seekFlags struct {
 	shift         *shift // replaces the position, unless it is nil
 }
 
-func (a *App) groupSeek() *cobra.Command {
+func (gc groupCommands) groupSeek() *cobra.Command {
 	var topic, to string
 	var by int64
 	var partitions []int32
@@ -111,12 +117,12 @@ A group that does not exist is created as a consumer group, or with --share as a
 			} else if err != nil {
 				return err
 			}
-			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
+			return gc.conn.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
 				set, err := selectPartitions(ctx, client, topic, partitions)
 				if err != nil {
 					return err
 				}
-				return retryFailover(ctx, func() error { return a.seek(ctx, client, args[0], set, target, flags) })
+				return retryFailover(ctx, func() error { return gc.seek(ctx, client, args[0], set, target, flags) })
 			})
 		},
 	}
@@ -140,8 +146,8 @@ func requireEmptyGroup(ctx context.Context, client *kgo.Client, group string) (*
 
 // seek stores the offsets that target stands for in the partitions of set, except in a dry run, and prints the
 // old and new offsets. The group must have no members.
-func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, flags seekFlags) error {
-	admin := a.Admin(client)
+func (gc groupCommands) seek(ctx context.Context, client *kgo.Client, group string, set partitionSet, target position, flags seekFlags) error {
+	admin := gc.conn.Admin(client)
 	g, err := requireEmptyGroup(ctx, client, group)
 	if err == nil && flags.share {
 		err = requireShareOrUnused(ctx, client, g)
@@ -186,7 +192,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 		before, _ := g.Offsets.Lookup(o.Topic, o.Partition)
 		lines = append(lines, line{Partition: o.Partition, Before: before, Offset: o.At, Done: !flags.dryRun})
 	}
-	return a.Print(lines, func(w io.Writer) {
+	return gc.console.Print(lines, func(w io.Writer) {
 		Row(w, "PARTITION", "OLD OFFSET", "NEW OFFSET")
 		for _, l := range lines {
 			Row(w, l.Partition, l.Before, l.Offset)
@@ -197,7 +203,7 @@ func (a *App) seek(ctx context.Context, client *kgo.Client, group string, set pa
 	})
 }
 
-func (a *App) groupDelete() *cobra.Command {
+func (gc groupCommands) groupDelete() *cobra.Command {
 	var dryRun bool
 	var topic string
 	cmd := &cobra.Command{
@@ -207,8 +213,8 @@ func (a *App) groupDelete() *cobra.Command {
 			if cmd.Flags().Changed("topic") && topic == "" {
 				return Usage("--topic is empty: want the name of a topic")
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return retryFailover(ctx, func() error { return a.deleteGroup(ctx, client, args[0], topic, dryRun) })
+			return gc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				return retryFailover(ctx, func() error { return gc.deleteGroup(ctx, client, args[0], topic, dryRun) })
 			})
 		},
 	}
@@ -221,7 +227,7 @@ func errUnknownGroup(group string) error {
 	return fmt.Errorf("group %s: unknown: see pawl group list", group)
 }
 
-func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic string, dryRun bool) error {
+func (gc groupCommands) deleteGroup(ctx context.Context, client *kgo.Client, group, topic string, dryRun bool) error {
 	g, err := requireEmptyGroup(ctx, client, group)
 	if err != nil {
 		return err
@@ -238,12 +244,12 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic 
 		return errUnknownGroup(group)
 	}
 	if topic != "" {
-		return a.deleteOffsets(ctx, client, g, topic, dryRun)
+		return gc.deleteOffsets(ctx, client, g, topic, dryRun)
 	}
 	outcome := "deleted"
 	if dryRun {
 		outcome = "would delete"
-	} else if _, err := a.Admin(client).DeleteGroup(ctx, group); err != nil {
+	} else if _, err := gc.conn.Admin(client).DeleteGroup(ctx, group); err != nil {
 		if g.Type == kclient.Share {
 			err = explainBusyShareGroup(err, group)
 		}
@@ -259,14 +265,14 @@ func (a *App) deleteGroup(ctx context.Context, client *kgo.Client, group, topic 
 		kind = "start offset"
 	}
 	if isHidden, _ := hidden.Topics(ctx, client); isHidden {
-		a.printNote("the count omits any offsets in topics that you may not describe; they are deleted with the group")
+		gc.console.printNote("the count omits any offsets in topics that you may not describe; they are deleted with the group")
 	}
 	// Brokers do not list the offsets in the topics of the trash. Kafka has no trash, and the caller may be unable to list it.
-	if trash, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); len(trash.Topics) > 0 {
-		a.printNote(fmt.Sprintf("the count omits any offsets in the %s in the trash, such as %s; they are deleted with the group, and an undelete does not bring them back",
+	if trash, _ := gc.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); len(trash.Topics) > 0 {
+		gc.console.printNote(fmt.Sprintf("the count omits any offsets in the %s in the trash, such as %s; they are deleted with the group, and an undelete does not bring them back",
 			plural.Count(len(trash.Topics), "topic"), terminal.Quote(trash.Topics[0].Topic)))
 	}
-	return a.Print(result, func(w io.Writer) {
+	return gc.console.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "%s group %s and its %s\n", outcome, terminal.Quote(group), plural.Count(result.Offsets, kind))
 	})
 }

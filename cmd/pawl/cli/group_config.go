@@ -26,7 +26,7 @@ type groupSetting struct {
 	Source string `json:"source"`
 }
 
-func (a *App) groupConfig() *cobra.Command {
+func (gc groupCommands) groupConfig() *cobra.Command {
 	var set, unset []string
 	cmd := &cobra.Command{
 		Use: "config GROUP", Short: "Show or change a group's configuration", Args: Positional("GROUP"),
@@ -39,12 +39,12 @@ func (a *App) groupConfig() *cobra.Command {
 				return err
 			}
 			if len(changes) == 0 {
-				return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-					return a.showGroupConfig(ctx, client, args[0])
+				return gc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+					return gc.showGroupConfig(ctx, client, args[0])
 				})
 			}
-			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				return a.changeGroupConfig(ctx, client, args[0], changes)
+			return gc.conn.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				return gc.changeGroupConfig(ctx, client, args[0], changes)
 			})
 		},
 	}
@@ -54,12 +54,12 @@ func (a *App) groupConfig() *cobra.Command {
 	return cmd
 }
 
-func (a *App) showGroupConfig(ctx context.Context, client *kgo.Client, group string) error {
+func (gc groupCommands) showGroupConfig(ctx context.Context, client *kgo.Client, group string) error {
 	settings, err := describeGroupConfig(ctx, client, group)
 	if err != nil {
 		return err
 	}
-	return a.Print(settings, func(w io.Writer) {
+	return gc.console.Print(settings, func(w io.Writer) {
 		Row(w, "KEY", "VALUE", "SOURCE")
 		for _, s := range settings {
 			Row(w, s.Key, s.Value, s.Source)
@@ -91,7 +91,7 @@ func describeGroupConfig(ctx context.Context, client *kgo.Client, group string) 
 	return settings, nil
 }
 
-func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group string, changes []kadm.AlterConfig) error {
+func (gc groupCommands) changeGroupConfig(ctx context.Context, client *kgo.Client, group string, changes []kadm.AlterConfig) error {
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
 	for _, c := range changes {
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: c.Value}
@@ -111,19 +111,19 @@ func (a *App) changeGroupConfig(ctx context.Context, client *kgo.Client, group s
 		}
 	}
 	for _, c := range changes {
-		if warning := a.groupSettingWarning(ctx, client, c); warning != "" {
-			fmt.Fprintln(a.Err, "warning: "+warning)
+		if warning := gc.groupSettingWarning(ctx, client, c); warning != "" {
+			fmt.Fprintln(gc.console.Err, "warning: "+warning)
 		}
 	}
 	result := struct {
 		Group string `json:"group"`
 		Done  string `json:"done"`
 	}{group, "changed"}
-	return a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of group %s\n", terminal.Quote(group)) })
+	return gc.console.Print(result, func(w io.Writer) { fmt.Fprintf(w, "changed the configuration of group %s\n", terminal.Quote(group)) })
 }
 
 // groupSettingWarning explains why an accepted change will not do what the user expects, or returns "".
-func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kadm.AlterConfig) string {
+func (gc groupCommands) groupSettingWarning(ctx context.Context, client *kgo.Client, c kadm.AlterConfig) string {
 	if c.Name == deadLetterTopicSetting && c.Op == kadm.DeleteConfig {
 		return "pending and future dead letters go to the group's default topic, or are discarded if it has none; pawl group config shows it"
 	}
@@ -134,7 +134,7 @@ func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kad
 		return ""
 	}
 	if c.Name == deadLetterTopicSetting {
-		return a.deadLetterTopicWarning(ctx, client, *c.Value)
+		return gc.deadLetterTopicWarning(ctx, client, *c.Value)
 	}
 	for _, d := range metadata.GroupConfigs() {
 		if d.Name == c.Name && d.Inert {
@@ -145,8 +145,8 @@ func (a *App) groupSettingWarning(ctx context.Context, client *kgo.Client, c kad
 }
 
 // deadLetterTopicWarning returns "" if a topic takes dead letters, or if the user may not find that out.
-func (a *App) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, name string) string {
-	admin := a.Admin(client)
+func (gc groupCommands) deadLetterTopicWarning(ctx context.Context, client *kgo.Client, name string) string {
+	admin := gc.conn.Admin(client)
 	// The prefix comes first, since creating or enabling a topic without it would not help.
 	if prefix := requiredDeadLetterPrefix(ctx, client, admin); !strings.HasPrefix(name, prefix) {
 		return fmt.Sprintf("topic %s takes no dead letters, since its name does not begin with %q: name another topic, or change the brokers' %s",

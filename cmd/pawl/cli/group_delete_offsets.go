@@ -16,7 +16,7 @@ import (
 )
 
 // deleteOffsets is `pawl group delete --topic`, for a group whose offsets are loaded.
-func (a *App) deleteOffsets(ctx context.Context, client *kgo.Client, g *kclient.Group, topic string, dryRun bool) (err error) {
+func (gc groupCommands) deleteOffsets(ctx context.Context, client *kgo.Client, g *kclient.Group, topic string, dryRun bool) (err error) {
 	var partitions []kmsg.OffsetDeleteRequestTopicPartition
 	for _, o := range g.Offsets.Offsets {
 		if o.Topic == topic {
@@ -43,7 +43,7 @@ func (a *App) deleteOffsets(ctx context.Context, client *kgo.Client, g *kclient.
 		Offsets int    `json:"offsets"`
 		Done    string `json:"done"`
 	}{g.ID, topic, len(partitions), outcome}
-	return a.Print(result, func(w io.Writer) {
+	return gc.console.Print(result, func(w io.Writer) {
 		fmt.Fprintf(w, "%s %s of group %s in topic %s\n", outcome, plural.Count(result.Offsets, "offset"), terminal.Quote(g.ID), terminal.Quote(topic))
 	})
 }

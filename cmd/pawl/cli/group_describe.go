@@ -59,18 +59,18 @@ type describedCommit struct {
 	Members   []string `json:"members,omitempty"` // in a share group, instead of Member
 }
 
-func (a *App) groupDescribe() *cobra.Command {
+func (gc groupCommands) groupDescribe() *cobra.Command {
 	return &cobra.Command{
 		Use: "describe GROUP", Short: "Show a group's members, offsets, lag and recent rebalances",
 		Args: Positional("GROUP"), Example: "  pawl group describe billing --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return gc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				return retryFailover(ctx, func() error {
 					d, err := describeGroup(ctx, client, args[0])
 					if err != nil {
 						return err
 					}
-					return a.Print(d, d.write)
+					return gc.console.Print(d, d.write)
 				})
 			})
 		},

@@ -39,7 +39,7 @@ const (
 	maxRemembered = 1 << 20
 )
 
-func (a *App) groupRedrive() *cobra.Command {
+func (gc groupCommands) groupRedrive() *cobra.Command {
 	var topic string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -57,12 +57,12 @@ nothing, but the next may repeat its last records.`,
   pawl group redrive workers`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			client, err := a.connect(ctx, kgo.BrokerMaxReadBytes(maxFrameBytes))
+			client, err := gc.conn.connect(ctx, kgo.BrokerMaxReadBytes(maxFrameBytes))
 			if err != nil {
 				return err
 			}
 			r := &redriver{
-				app: a, client: client, producers: map[string]*producer{}, sent: map[recordAddress]bool{},
+				console: gc.console, conn: gc.conn, client: client, producers: map[string]*producer{}, sent: map[recordAddress]bool{},
 				result: redriveResult{Group: args[0], Topic: topic, Records: map[string]int64{}, Done: !dryRun},
 			}
 			defer r.close()
@@ -98,7 +98,8 @@ func (r *redriveResult) write(w io.Writer) {
 
 // redriver is one run of the command.
 type redriver struct {
-	app            *App
+	console        *Console
+	conn           *Connection
 	client         *kgo.Client
 	producers      map[string]*producer // by source topic
 	result         redriveResult
@@ -139,9 +140,9 @@ func (r *redriver) progressGroup() string { return r.result.Group + progressGrou
 
 // call runs one step within --timeout, and repeats it during a failover.
 func (r *redriver) call(ctx context.Context, topic string, step func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.app.timeout.Duration)
+	ctx, cancel := context.WithTimeout(ctx, r.conn.timeout.Duration)
 	defer cancel()
-	return r.app.explain(retryFailover(ctx, func() error { return step(ctx) }), topic)
+	return r.conn.explain(retryFailover(ctx, func() error { return step(ctx) }), topic)
 }
 
 func (r *redriver) run(ctx context.Context) error {
@@ -163,11 +164,11 @@ func (r *redriver) run(ctx context.Context) error {
 			}
 		}
 	}
-	if err := r.app.Print(&r.result, r.result.write); err != nil {
+	if err := r.console.Print(&r.result, r.result.write); err != nil {
 		return err
 	}
 	if topics := slices.Sorted(maps.Keys(r.result.Records)); len(topics) > 0 {
-		fmt.Fprintf(r.app.Err, "note: other groups that read %s will see these records too\n", strings.Join(topics, " or "))
+		fmt.Fprintf(r.console.Err, "note: other groups that read %s will see these records too\n", strings.Join(topics, " or "))
 	}
 	if r.result.Missing > 0 {
 		return advice.Errorf("the records of %s no longer exist: to keep a copy in future dead letters, run: `pawl group config %s --set errors.deadletterqueue.copy.record.enable=true`",
@@ -227,9 +228,9 @@ func (r *redriver) unsentRanges(ctx context.Context) (starts, ends map[int32]int
 		return nil, nil, err
 	}
 	set, err := selectPartitions(ctx, r.client, r.result.Topic, nil)
-	// For an unknown topic, App.explain would advise a plain `pawl topic create`, whose topic would reject dead
+	// For an unknown topic, Connection.explain would advise a plain `pawl topic create`, whose topic would reject dead
 	// letters.
-	if errors.Is(err, kerr.UnknownTopicOrPartition) && r.app.undeleteAdvice(r.result.Topic) == "" {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) && r.conn.undeleteAdvice(r.result.Topic) == "" {
 		if r.isDefaultTopic {
 			return nil, nil, nil
 		}
@@ -307,7 +308,7 @@ func (r *redriver) storePosition(ctx context.Context, partition int32, next int6
 	position.AddOffset(r.result.Topic, partition, next, -1)
 	// The records have been sent, so the position is stored even after an interrupt.
 	err := r.call(context.WithoutCancel(ctx), "", func(ctx context.Context) error {
-		return alterShareOffsets(ctx, r.app.Admin(r.client), r.progressGroup(), position)
+		return alterShareOffsets(ctx, r.conn.Admin(r.client), r.progressGroup(), position)
 	})
 	if err != nil {
 		return fmt.Errorf("store the position in group %s: %w", r.progressGroup(), err)
@@ -357,7 +358,7 @@ func (r *redriver) redriveLetter(ctx context.Context, letter *kgo.Record) error 
 		if topicDeleted {
 			fate = "was deleted with its topic"
 		}
-		fmt.Fprintf(r.app.Err, "warning: the record at %v %s, and its dead letter has no copy\n", source, fate)
+		fmt.Fprintf(r.console.Err, "warning: the record at %v %s, and its dead letter has no copy\n", source, fate)
 		return nil
 	}
 	r.result.Records[source.topic]++
@@ -373,11 +374,11 @@ func (r *redriver) checkTrash(ctx context.Context, source recordAddress) error {
 	if r.trash == nil {
 		r.trash = &wire.TrashListing{}
 		err := r.call(ctx, "", func(ctx context.Context) (err error) {
-			*r.trash, err = r.app.requestTrash(ctx, r.client, wire.TrashRequest{Action: wire.TrashList})
+			*r.trash, err = r.conn.requestTrash(ctx, r.client, wire.TrashRequest{Action: wire.TrashList})
 			return err
 		})
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			r.app.printNote(advice.Sprintf("you may not list the trash; if topic %s is undeleted, go back to its dead letters with `pawl group seek %s --share --topic %s --to start`",
+			r.console.printNote(advice.Sprintf("you may not list the trash; if topic %s is undeleted, go back to its dead letters with `pawl group seek %s --share --topic %s --to start`",
 				source.topic, r.progressGroup(), r.result.Topic))
 		} else if err != nil && !errors.Is(err, errNoTrash) {
 			return err
@@ -434,7 +435,7 @@ func (r *redriver) send(ctx context.Context, record *kgo.Record) error {
 	if r.producers[record.Topic] == nil {
 		// A large record may have fit its topic only with a stronger codec than the client's default.
 		opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.GzipCompression())}
-		p, err := r.app.newProducer(ctx, record.Topic, opts)
+		p, err := newProducer(ctx, r.console, r.conn, record.Topic, opts)
 		if err != nil {
 			return err
 		}

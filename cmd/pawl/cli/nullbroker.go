@@ -11,7 +11,7 @@ import (
 
 // nullBrokerCommand is the hidden command that runs the null broker: a minimal Kafka-protocol server that pawl
 // bench uses as its baseline.
-func (a *App) nullBrokerCommand() *cobra.Command {
+func nullBrokerCommand(console *Console) *cobra.Command {
 	var listen, mode, httpAddr string
 	var cfg nullbroker.Config
 	cmd := &cobra.Command{
@@ -34,7 +34,7 @@ func (a *App) nullBrokerCommand() *cobra.Command {
 				go server.ListenAndServe() // ends with Close
 				defer server.Close()
 			}
-			fmt.Fprintln(a.Err, "ready", b.Addr())
+			fmt.Fprintln(console.Err, "ready", b.Addr())
 			<-cmd.Context().Done()
 			return nil
 		},

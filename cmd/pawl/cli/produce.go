@@ -50,7 +50,13 @@ func (f produceFlags) isJSON(line []byte) bool {
 	return f.allJSON || f.mayBeJSON(line) && recordjson.HasTag(line)
 }
 
-func (a *App) produceCommand() *cobra.Command {
+// produceCommand implements pawl produce.
+type produceCommand struct {
+	console *Console
+	conn    *Connection
+}
+
+func (pc produceCommand) command(connFlags *connectionFlags) *cobra.Command {
 	var f produceFlags
 	cmd := &cobra.Command{
 		Use: "produce TOPIC", Short: "Produce lines as records", Args: Positional("TOPIC"),
@@ -78,7 +84,7 @@ command then exits with 1.`,
   pawl consume orders --until-end --json | pawl produce orders-copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.hasKey = cmd.Flags().Changed("key")
-			f.parseExported = a.json && !f.raw && !f.whole
+			f.parseExported = pc.console.json && !f.raw && !f.whole
 			if err := f.encode.validate(cmd.Flags().Changed); err != nil {
 				return err
 			}
@@ -86,7 +92,7 @@ command then exits with 1.`,
 			if err != nil {
 				return err
 			}
-			in := a.In
+			in := pc.console.In
 			if f.fromFile() {
 				file, err := os.Open(f.file)
 				if err != nil {
@@ -95,10 +101,10 @@ command then exits with 1.`,
 				defer file.Close()
 				in = file
 			}
-			return a.produceInput(cmd.Context(), args[0], in, f, opts)
+			return pc.produceInput(cmd.Context(), args[0], in, f, opts)
 		},
 	}
-	a.ClientFlags(cmd)
+	connFlags.addTo(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.key, "key", "k", "", "key of every record (default none)")
 	flags.StringVar(&f.separator, "key-separator", "", "separator between key and value in each line")
@@ -202,12 +208,12 @@ func (f produceFlags) parseRecord(line []byte, lineNumber int64) (r *kgo.Record,
 // produceInput sends the records of in and waits for the responses. The first
 // failure ends it; what was acknowledged until then is still reported. A record that
 // does not match its schema fails alone.
-func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
-	encoder, err := a.newRecordEncoder(ctx, topic, f.encode)
+func (pc produceCommand) produceInput(ctx context.Context, topic string, in io.Reader, f produceFlags, opts []kgo.Opt) error {
+	encoder, err := pc.newRecordEncoder(ctx, topic, f.encode)
 	if err != nil {
 		return err
 	}
-	p, err := a.newProducer(ctx, topic, opts)
+	p, err := newProducer(ctx, pc.console, pc.conn, topic, opts)
 	if err != nil {
 		return err
 	}
@@ -218,7 +224,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	defer runtime.KeepAlive(ballast)
 	lines := newLineReader(in, f, func() int { return p.maxRecordBytes(ctx) })
 	mismatched := 0
-	warnings := &copyWarnings{flags: f, out: a.Err}
+	warnings := &copyWarnings{flags: f, out: pc.console.Err}
 	filter := exportFilter{flags: f, warnings: warnings, next: func(line []byte, lineNumber int64) error {
 		r, decoded, err := f.parseRecord(line, lineNumber)
 		if err != nil {
@@ -227,7 +233,7 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 		warnings.checkDecoded(decoded, lineNumber)
 		if err := encoder.Encode(r); err != nil {
 			mismatched++
-			fmt.Fprintf(a.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))
+			fmt.Fprintf(pc.console.Err, "pawl: skipped line %d: %s\n", lineNumber, oneLine(err))
 			return nil
 		}
 		if err := p.checkRetention(ctx, r.Timestamp); err != nil {
@@ -244,9 +250,9 @@ func (a *App) produceInput(ctx context.Context, topic string, in io.Reader, f pr
 	if err := cmp.Or(p.explainFailure(ctx), readErr, flushErr); err != nil {
 		return fmt.Errorf("%s acknowledged before the error: %w", plural.Count(p.result.acknowledged(), "record"), err)
 	}
-	lines.printWarnings(a.Err)
+	lines.printWarnings(pc.console.Err)
 	p.warnOfTimestamps()
-	err = a.Print(&p.result, func(w io.Writer) {
+	err = pc.console.Print(&p.result, func(w io.Writer) {
 		fmt.Fprintf(w, "produced %s, %s, to topic %s\n", plural.Count(p.result.Records, "record"), plural.Count(p.result.Bytes, "byte"), topic)
 	})
 	if err == nil && mismatched > 0 {

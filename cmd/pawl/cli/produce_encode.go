@@ -33,11 +33,11 @@ func (f encodeFlags) validate(changed func(flag string) bool) error {
 	return nil
 }
 
-func (a *App) newRecordEncoder(ctx context.Context, topic string, f encodeFlags) (recordcodec.Encoder, error) {
+func (pc produceCommand) newRecordEncoder(ctx context.Context, topic string, f encodeFlags) (recordcodec.Encoder, error) {
 	if !f.Enabled() {
 		return nil, nil
 	}
-	registry, err := a.Registry(f.registry)
+	registry, err := pc.conn.Registry(f.registry)
 	if err != nil {
 		return nil, err
 	}

@@ -33,16 +33,16 @@ func (p *producer) checkRetention(ctx context.Context, timestamp time.Time) (err
 	}
 	return advice.Errorf("the timestamp %s is older than %s, so the topic would delete the record at once; to keep such records, first run: "+
 		"`pawl topic config %s --set retention.ms=-1`",
-		timestamp.UTC().Format(time.RFC3339), p.app.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
+		timestamp.UTC().Format(time.RFC3339), p.console.withUnits("retention.ms="+p.settings["retention.ms"]), p.result.Topic)
 }
 
 // warnOfTimestamps says if the topic has replaced explicit timestamps, or if they were produced without checkRetention's protection.
 func (p *producer) warnOfTimestamps() {
 	if p.hasTimestamps && p.settings["message.timestamp.type"] == "LogAppendTime" {
-		fmt.Fprintf(p.app.Err, "warning: the records have lost their timestamps, because topic %s has message.timestamp.type=LogAppendTime\n", p.result.Topic)
+		fmt.Fprintf(p.console.Err, "warning: the records have lost their timestamps, because topic %s has message.timestamp.type=LogAppendTime\n", p.result.Topic)
 	}
 	if p.hasTimestamps && len(p.settings) == 0 {
-		fmt.Fprintf(p.app.Err, "warning: the records keep their timestamps, and topic %s deletes those that are older than its retention; "+
+		fmt.Fprintf(p.console.Err, "warning: the records keep their timestamps, and topic %s deletes those that are older than its retention; "+
 			"checking that needs DESCRIBE_CONFIGS on the topic\n", p.result.Topic)
 	}
 }
@@ -50,7 +50,7 @@ func (p *producer) warnOfTimestamps() {
 // loadSettings has the topic auto-created, as the first record would, and returns its settings. They are empty if the
 // topic does not exist, or the user may not read them.
 func (p *producer) loadSettings(ctx context.Context) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.app.timeout.Duration)
+	ctx, cancel := context.WithTimeout(ctx, p.conn.timeout.Duration)
 	defer cancel()
 	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &p.result.Topic}}, AllowAutoTopicCreation: true}
 	err := retryFailover(ctx, func() error {

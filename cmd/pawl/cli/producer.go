@@ -100,7 +100,8 @@ func (p *produceResult) err() error {
 // A producer sends records to one topic, in order. To keep the order, only one of its clients at a time has
 // records in flight.
 type producer struct {
-	app     *App
+	console *Console
+	conn    *Connection
 	admin   *kgo.Client // for metadata and configuration lookups
 	opts    []kgo.Opt   // shared by all entries of clients
 	clients map[clientKey]*kgo.Client
@@ -139,13 +140,13 @@ const (
 	sendOversized
 )
 
-func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*producer, error) {
-	admin, err := a.connect(ctx)
+func newProducer(ctx context.Context, console *Console, conn *Connection, topic string, opts []kgo.Opt) (*producer, error) {
+	admin, err := conn.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	p := &producer{
-		app: a, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultMaxMessageBytes,
+		console: console, conn: conn, admin: admin, opts: opts, clients: map[clientKey]*kgo.Client{}, maxMessageBytes: defaultMaxMessageBytes,
 		result: produceResult{Topic: topic, Partitions: map[int32]*offsetRange{}},
 	}
 	p.recordOutcome = p.result.recordOutcome
@@ -155,7 +156,7 @@ func (a *App) newProducer(ctx context.Context, topic string, opts []kgo.Opt) (*p
 // loadLimit looks up the topic's max.message.bytes, once.
 func (p *producer) loadLimit(ctx context.Context) {
 	if !p.limitLoaded {
-		p.maxMessageBytes = p.app.maxMessageBytes(ctx, p.admin, p.result.Topic)
+		p.maxMessageBytes = maxMessageBytes(ctx, p.conn, p.admin, p.result.Topic)
 		p.limitLoaded = true
 	}
 }
@@ -174,22 +175,22 @@ func mayDescribeConfigs(ctx context.Context, client *kgo.Client, topic string) b
 }
 
 // maxMessageBytes returns a topic's max.message.bytes, or its default if that cannot be read.
-func (a *App) maxMessageBytes(ctx context.Context, client *kgo.Client, topic string) int {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+func maxMessageBytes(ctx context.Context, conn *Connection, client *kgo.Client, topic string) int {
+	ctx, cancel := context.WithTimeout(ctx, conn.timeout.Duration)
 	defer cancel()
-	if n, err := strconv.ParseInt(a.readableConfig(ctx, client, topic)["max.message.bytes"], 10, 32); err == nil {
+	if n, err := strconv.ParseInt(readableConfig(ctx, conn, client, topic)["max.message.bytes"], 10, 32); err == nil {
 		return int(n)
 	}
 	return defaultMaxMessageBytes
 }
 
 // readableConfig returns a topic's settings, or none if they cannot be read.
-func (a *App) readableConfig(ctx context.Context, client *kgo.Client, topic string) map[string]string {
+func readableConfig(ctx context.Context, conn *Connection, client *kgo.Client, topic string) map[string]string {
 	if !mayDescribeConfigs(ctx, client, topic) {
 		return nil
 	}
 	values := map[string]string{}
-	configs, _ := a.Admin(client).DescribeTopicConfigs(ctx, topic)
+	configs, _ := conn.Admin(client).DescribeTopicConfigs(ctx, topic)
 	for _, resource := range configs {
 		for _, c := range resource.Configs {
 			values[c.Key] = c.MaybeValue()
@@ -278,7 +279,7 @@ func (p *producer) deliveryContext(ctx context.Context) context.Context {
 	if p.deliveryCtx == nil || time.Since(p.deliveryStart) > interval {
 		p.deliveryStart = time.Now()
 		// The previous context is left to expire, because its records may be in flight.
-		p.deliveryCtx, p.cancelDelivery = context.WithTimeout(ctx, p.app.timeout.Duration+interval)
+		p.deliveryCtx, p.cancelDelivery = context.WithTimeout(ctx, p.conn.timeout.Duration+interval)
 	}
 	return p.deliveryCtx
 }
@@ -297,9 +298,9 @@ func (p *producer) client(ctx context.Context, mode sendMode) (client *kgo.Clien
 		opts = append(opts, kgo.ProducerBatchMaxBytes(int32(p.batchBytes())), kgo.MaxBufferedBytes(2*maxBatchBytes))
 	}
 	if mode == sendPlain {
-		opts = append(opts, kgo.RecordDeliveryTimeout(p.app.timeout.Duration))
+		opts = append(opts, kgo.RecordDeliveryTimeout(p.conn.timeout.Duration))
 	}
-	if client, err = p.app.connect(ctx, opts...); err == nil {
+	if client, err = p.conn.connect(ctx, opts...); err == nil {
 		p.clients[key] = client
 	}
 	return client, err
@@ -327,7 +328,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 	}
 	// franz-go drops the broker's message. The error is that of an auto-creation, or of a read-only topic.
 	if errors.Is(err, kerr.PolicyViolation) {
-		topics, _ := p.app.Admin(p.admin).ListTopics(ctx, topic)
+		topics, _ := p.conn.Admin(p.admin).ListTopics(ctx, topic)
 		if topics[topic].Err != nil {
 			return fmt.Errorf("topic %s: the defaults for a new topic break a policy (%s): see pawl topic create",
 				topic, kerr.PolicyViolation.Message)
@@ -352,7 +353,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 			return cause
 		}
 	}
-	return p.app.explain(err, topic)
+	return p.conn.explain(err, topic)
 }
 
 // diagnosePartition returns why a partition accepts no records: a full disk in its ISR, a health problem that a replica
@@ -360,7 +361,7 @@ func (p *producer) explainFailure(ctx context.Context) error {
 func (p *producer) diagnosePartition(ctx context.Context, topic string, partition int32) error {
 	ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
-	detail, err := lookupTopic(ctx, p.app.Admin(p.admin), topic)
+	detail, err := lookupTopic(ctx, p.conn.Admin(p.admin), topic)
 	if err != nil {
 		return nil
 	}
@@ -382,7 +383,7 @@ func (p *producer) diagnosePartition(ctx context.Context, topic string, partitio
 // mayNeedRegistry reports whether the topic has schema validation or, if that cannot be read, whether the failed record
 // begins with a schema id.
 func (p *producer) mayNeedRegistry(ctx context.Context) bool {
-	config := p.app.readableConfig(ctx, p.admin, p.result.Topic)
+	config := readableConfig(ctx, p.conn, p.admin, p.result.Topic)
 	return slices.ContainsFunc([]serde.Part{serde.Key, serde.Value}, func(part serde.Part) bool {
 		if len(config) > 0 {
 			return strings.EqualFold(config["confluent."+string(part)+".schema.validation"], "true")

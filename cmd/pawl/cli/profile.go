@@ -16,7 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/advice"
 )
 
-func profileCommand(a *App) *cobra.Command {
+func profileCommand(console *Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "profile", Short: "Save the addresses and credentials of clusters under names",
 		Long: `A profile is a client properties file that only you can read. Profiles are in pawl/profiles below XDG_CONFIG_HOME,
@@ -31,52 +31,53 @@ addresses, give both --profile and --brokers, or --profile and --registry.`,
 		Example: "  pawl profile create prod --brokers kafka-1:9092\n  pawl profile use prod",
 	}
 	RequireSubcommand(cmd)
-	cmd.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON")
-	cmd.AddCommand(profileCreate(a), &cobra.Command{
+	cmd.PersistentFlags().BoolVar(&console.json, "json", false, "print JSON")
+	cmd.AddCommand(profileCreate(console), &cobra.Command{
 		Use: "use NAME", Short: "Select the current profile, or none", Args: Positional("NAME"),
 		Example: "  pawl profile use prod\n  pawl profile use none",
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := a.profiles().Use(args[0]); err != nil {
+			if err := console.profiles().Use(args[0]); err != nil {
 				return err
 			}
-			noteOverrides(a)
-			return printProfileOutcome(a, "selected", args[0])
+			noteOverrides(console)
+			return printProfileOutcome(console, "selected", args[0])
 		},
 	}, &cobra.Command{
 		Use: "list", Short: "List the profiles", Args: Positional(), Example: "  pawl profile list",
-		RunE: func(*cobra.Command, []string) error { return listProfiles(a) },
+		RunE: func(*cobra.Command, []string) error { return listProfiles(console) },
 	}, &cobra.Command{
 		Use: "delete NAME", Short: "Delete a profile", Args: Positional("NAME"), Example: "  pawl profile delete prod",
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := a.profiles().Delete(args[0]); err != nil {
+			if err := console.profiles().Delete(args[0]); err != nil {
 				return err
 			}
-			return printProfileOutcome(a, "deleted", args[0])
+			return printProfileOutcome(console, "deleted", args[0])
 		},
 	})
 	return cmd
 }
 
-func profileCreate(a *App) *cobra.Command {
-	var registry string
+func profileCreate(console *Console) *cobra.Command {
+	var registry, configFile string
+	var brokers, overrides []string
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Save a new profile, without selecting it", Args: Positional("NAME"),
 		Example: "  pawl profile create prod --brokers kafka-1:9092 --command-config client.properties",
 		RunE: func(_ *cobra.Command, args []string) error {
-			config, err := loadClientConfig(a.configFile, a.properties)
+			config, err := loadClientConfig(configFile, overrides)
 			if err != nil {
 				return err
 			}
 			if err := config.checkSupport(rejected); err != nil {
 				return err
 			}
-			a.warnOfIgnoredKeys(config)
+			console.warnOfIgnoredKeys(config)
 			maps.DeleteFunc(config, func(key, _ string) bool { return !isClientProperty(key) })
 			if config[userKey] != "" && config[passwordKey] != "" {
 				config.removeJAASLogin(config[userKey]) // it may have another user's password
 			}
-			if len(a.brokers) > 0 {
-				config[serversKey] = strings.Join(a.brokers, ",")
+			if len(brokers) > 0 {
+				config[serversKey] = strings.Join(brokers, ",")
 			}
 			if registry != "" {
 				config[registryKey] = registry
@@ -84,19 +85,19 @@ func profileCreate(a *App) *cobra.Command {
 			if err := prepareProfile(config); err != nil {
 				return err
 			}
-			path, err := a.profiles().Create(args[0], properties.Format(config))
+			path, err := console.profiles().Create(args[0], properties.Format(config))
 			if err != nil {
 				return err
 			}
-			a.printNote(advice.Sprintf("saved in %s; select it with: `pawl profile use %s`", path, args[0]))
-			return printProfileOutcome(a, "created", args[0])
+			console.printNote(advice.Sprintf("saved in %s; select it with: `pawl profile use %s`", path, args[0]))
+			return printProfileOutcome(console, "created", args[0])
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&a.brokers, "brokers", nil, "bootstrap brokers, host:port,... (default bootstrap.servers)")
+	flags.StringSliceVar(&brokers, "brokers", nil, "bootstrap brokers, host:port,... (default bootstrap.servers)")
 	flags.StringVar(&registry, "registry", "", "schema registry, URL,...")
-	flags.StringVar(&a.configFile, "command-config", "", "client properties file whose TLS and SASL settings are copied")
-	flags.StringArrayVarP(&a.properties, "property", "X", nil, "security property as key=value")
+	flags.StringVar(&configFile, "command-config", "", "client properties file whose TLS and SASL settings are copied")
+	flags.StringArrayVarP(&overrides, "property", "X", nil, "security property as key=value")
 	return cmd
 }
 
@@ -126,8 +127,8 @@ func prepareProfile(config clientConfig) (err error) {
 	return err
 }
 
-func listProfiles(a *App) error {
-	names, err := a.profiles().Names()
+func listProfiles(console *Console) error {
+	names, err := console.profiles().Names()
 	if err != nil {
 		return err
 	}
@@ -138,14 +139,14 @@ func listProfiles(a *App) error {
 	}
 	rows := []row{}
 	for _, name := range names {
-		config, err := a.loadProfile(name)
+		config, err := loadProfile(console.profiles(), name)
 		if err != nil {
-			a.printNote(err.Error())
+			console.printNote(err.Error())
 		}
-		rows = append(rows, row{name, name == a.profiles().Current(), config.bootstrapServers()})
+		rows = append(rows, row{name, name == console.profiles().Current(), config.bootstrapServers()})
 	}
-	noteOverrides(a)
-	return a.Print(rows, func(w io.Writer) {
+	noteOverrides(console)
+	return console.Print(rows, func(w io.Writer) {
 		Row(w, "PROFILE", "CURRENT", "BROKERS")
 		for _, r := range rows {
 			Row(w, r.Profile, r.Current, strings.Join(r.Brokers, ","))
@@ -153,15 +154,15 @@ func listProfiles(a *App) error {
 	})
 }
 
-func noteOverrides(a *App) {
+func noteOverrides(console *Console) {
 	for _, name := range []string{profile.Variable, brokersVariable, registryVariable, configVariable} {
-		if a.Getenv(name) != "" {
-			a.printNote(name + " is set, and overrides the current profile")
+		if console.Getenv(name) != "" {
+			console.printNote(name + " is set, and overrides the current profile")
 		}
 	}
 }
 
-func printProfileOutcome(a *App, done, name string) error {
+func printProfileOutcome(console *Console, done, name string) error {
 	outcome := map[string]string{"profile": name, "done": done}
-	return a.Print(outcome, func(w io.Writer) { fmt.Fprintln(w, done, "profile", name) })
+	return console.Print(outcome, func(w io.Writer) { fmt.Fprintln(w, done, "profile", name) })
 }

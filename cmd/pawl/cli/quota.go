@@ -28,19 +28,25 @@ var quotaKeys = []string{
 	"connection_creation_rate",
 }
 
-func quotaCommand(a *App) *cobra.Command {
+// quotaCommands implements pawl quota.
+type quotaCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (qc quotaCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "quota", Short: "Manage client quotas",
 		Example: `  pawl quota set --user alice producer_byte_rate=1048576
   pawl quota list`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
+	connFlags.addTo(cmd)
 	for _, kind := range quotaEntityTypes {
 		cmd.PersistentFlags().String(kind, "", "the quotas of this "+kind)
 		cmd.PersistentFlags().Bool("default-"+kind, false, "the quotas of each "+kind+" that has none of its own")
 	}
-	cmd.AddCommand(quotaSet(a), quotaList(a), quotaDelete(a))
+	cmd.AddCommand(qc.quotaSet(), qc.quotaList(), qc.quotaDelete())
 	return cmd
 }
 
@@ -86,11 +92,11 @@ type quota struct {
 	Value  float64     `json:"value"`
 }
 
-func printQuotas(a *App, quotas []quota) error {
+func printQuotas(console *Console, quotas []quota) error {
 	slices.SortFunc(quotas, func(a, b quota) int {
 		return cmp.Or(cmp.Compare(a.Entity.String(), b.Entity.String()), cmp.Compare(a.Key, b.Key))
 	})
-	return a.Print(quotas, func(w io.Writer) {
+	return console.Print(quotas, func(w io.Writer) {
 		Row(w, "ENTITY", "QUOTA", "VALUE")
 		for _, q := range quotas {
 			Row(w, q.Entity, q.Key, strconv.FormatFloat(q.Value, 'f', -1, 64))
@@ -107,7 +113,7 @@ func checkQuotaKeys(keys ...string) error {
 	return nil
 }
 
-func quotaSet(a *App) *cobra.Command {
+func (qc quotaCommands) quotaSet() *cobra.Command {
 	return &cobra.Command{
 		Use: "set QUOTA=VALUE...", Short: "Set quotas of a user, a client id, both, or an IP address",
 		Long: `Set quotas of a user, a client id, both, or an IP address. Each broker enforces them separately.
@@ -143,18 +149,18 @@ func quotaSet(a *App) *cobra.Command {
 				}
 				quotas = append(quotas, quota{entity, key, value})
 			}
-			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return qc.conn.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				const remove = false
 				if err := alterQuotas(ctx, client, quotas, remove); err != nil {
 					return err
 				}
-				return printQuotas(a, quotas)
+				return printQuotas(qc.console, quotas)
 			})
 		},
 	}
 }
 
-func quotaList(a *App) *cobra.Command {
+func (qc quotaCommands) quotaList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List quotas", Args: Positional(), Example: "  pawl quota list --user alice",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -163,19 +169,19 @@ func quotaList(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return qc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				const strict = false
 				quotas, err := describeQuotas(ctx, client, entity, strict)
 				if err != nil {
 					return err
 				}
-				return printQuotas(a, quotas)
+				return printQuotas(qc.console, quotas)
 			})
 		},
 	}
 }
 
-func quotaDelete(a *App) *cobra.Command {
+func (qc quotaCommands) quotaDelete() *cobra.Command {
 	return &cobra.Command{
 		Use: "delete [QUOTA...]", Short: "Delete the named quotas of an entity, or all of them",
 		Example: "  pawl quota delete --user alice producer_byte_rate",
@@ -185,7 +191,7 @@ func quotaDelete(a *App) *cobra.Command {
 			if err = cmp.Or(err, checkQuotaKeys(keys...)); err != nil {
 				return err
 			}
-			return a.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return qc.conn.WithController(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				const strict = true
 				quotas, err := describeQuotas(ctx, client, entity, strict)
 				if err != nil {
@@ -199,7 +205,7 @@ func quotaDelete(a *App) *cobra.Command {
 				if err := alterQuotas(ctx, client, quotas, remove); err != nil {
 					return err
 				}
-				return printQuotas(a, quotas)
+				return printQuotas(qc.console, quotas)
 			})
 		},
 	}

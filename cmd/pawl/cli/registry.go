@@ -10,27 +10,27 @@ import (
 
 // Registry returns a client of the cluster's schema registry, for a command with ClientFlags. addresses is the
 // value of --registry. The caller closes the client.
-func (a *App) Registry(addresses string) (*registryclient.Client, error) {
-	if addresses == "" && a.hasVariable(registryVariable) {
-		if addresses = a.Getenv(registryVariable); addresses == "" {
+func (c *Connection) Registry(addresses string) (*registryclient.Client, error) {
+	if addresses == "" && c.console.hasVariable(registryVariable) {
+		if addresses = c.console.Getenv(registryVariable); addresses == "" {
 			return nil, Usage("%s is empty: want URL,...", registryVariable)
 		}
 	}
-	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: a.config.resolved(), Brokers: a.brokers})
+	return c.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: c.config.resolved(), Brokers: c.brokers})
 }
 
 // SourceRegistry returns a client of another registry. It gets nothing of the command's client properties:
 // file and overrides take the place of --command-config and -X.
-func (a *App) SourceRegistry(addresses, file string, overrides []string) (*registryclient.Client, error) {
+func (c *Connection) SourceRegistry(addresses, file string, overrides []string) (*registryclient.Client, error) {
 	config, err := loadClientConfig(file, overrides)
 	if err != nil {
 		return nil, Usage("the source's %s", strings.NewReplacer("-X ", "--from-property ", "-X:", "--from-property:").Replace(err.Error()))
 	}
-	return a.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: config.resolved(), IsSource: true})
+	return c.newRegistryClient(registryclient.Config{Addresses: addresses, Properties: config.resolved(), IsSource: true})
 }
 
-func (a *App) newRegistryClient(cfg registryclient.Config) (*registryclient.Client, error) {
-	cfg.Timeout = a.timeout.Duration
+func (c *Connection) newRegistryClient(cfg registryclient.Config) (*registryclient.Client, error) {
+	cfg.Timeout = c.timeout.Duration
 	client, err := registryclient.New(cfg)
 	// As for the brokers, an unusable key store or trust store is a failure and not a usage error.
 	keyErr, isKeyErr := errors.AsType[*security.KeyError](err)

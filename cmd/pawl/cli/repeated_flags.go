@@ -47,17 +47,17 @@ func (v *onceValue) Set(text string) error {
 }
 
 // warnOfRepeatedTargets watches the single-valued targetFlags of cmd and its subcommands.
-func (a *App) warnOfRepeatedTargets(cmd *cobra.Command) {
+func (c *Console) warnOfRepeatedTargets(cmd *cobra.Command) {
 	guard := func(f *pflag.Flag) {
 		if once, ok := f.Value.(*onceValue); ok {
 			once.given = false
 		} else if _, isList := f.Value.(pflag.SliceValue); !isList && f.Value.Type() != "bool" && slices.Contains(targetFlags, f.Name) {
-			f.Value = &onceValue{Value: f.Value, name: f.Name, warnings: a.Err}
+			f.Value = &onceValue{Value: f.Value, name: f.Name, warnings: c.Err}
 		}
 	}
 	cmd.Flags().VisitAll(guard)
 	cmd.PersistentFlags().VisitAll(guard)
 	for _, sub := range cmd.Commands() {
-		a.warnOfRepeatedTargets(sub)
+		c.warnOfRepeatedTargets(sub)
 	}
 }

@@ -192,9 +192,9 @@ func TestRemedyForAValidatedDeadLetterTopic(t *testing.T) {
 	p.ok("a", "produce", "jobs")
 	p.line("consume jobs --group workers --share --ack reject --count 1")
 	const remedy = "topic config dlq.jobs --set confluent.value.schema.validation=false"
-	app := &App{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
+	conn := &Connection{timeout: timeoutFlag{Duration: time.Minute}, dialer: dialer.New(dialer.Network(t.Context()), time.Minute)}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		report := app.FetchHealthReports(t.Context(), []string{p.brokers})[0]
+		report := conn.FetchHealthReports(t.Context(), []string{p.brokers})[0]
 		if status, _ := json.Marshal(report.Status); strings.Contains(string(status), remedy) {
 			break
 		} else if time.Now().After(deadline) {

@@ -30,11 +30,11 @@ type NodeReport struct {
 
 // FetchHealthReports asks the node at each address for its health, concurrently and within a few seconds.
 // A node responds even without a controller.
-func (a *App) FetchHealthReports(ctx context.Context, addresses []string) []NodeReport {
+func (c *Connection) FetchHealthReports(ctx context.Context, addresses []string) []NodeReport {
 	// The limit is short by default. An explicit --timeout can raise it, up to defaultTimeout.
-	limit := min(a.timeout.Duration, probe.Timeout)
-	if a.timeout.explicit {
-		limit = min(a.timeout.Duration, defaultTimeout)
+	limit := min(c.timeout.Duration, probe.Timeout)
+	if c.timeout.explicit {
+		limit = min(c.timeout.Duration, defaultTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -42,7 +42,7 @@ func (a *App) FetchHealthReports(ctx context.Context, addresses []string) []Node
 	var requests sync.WaitGroup
 	for i, address := range addresses {
 		reports[i].Address = address
-		requests.Go(func() { reports[i].Err = a.fillReport(ctx, &reports[i]) })
+		requests.Go(func() { reports[i].Err = c.fillReport(ctx, &reports[i]) })
 	}
 	requests.Wait()
 	return reports
@@ -52,16 +52,16 @@ func (a *App) FetchHealthReports(ctx context.Context, addresses []string) []Node
 func healthCheckOption() kgo.Opt { return kgo.SoftwareNameAndVersion(health.ClientSoftware, "1") }
 
 // fillReport sets r.Status and r.ClusterID from the node at r.Address.
-func (a *App) fillReport(ctx context.Context, r *NodeReport) error {
+func (c *Connection) fillReport(ctx context.Context, r *NodeReport) error {
 	// Use an unwatched connection. The dial of a watched one fails for a hung node, which would then look like one that is down.
-	opts, tlsConfig, err := a.options()
+	opts, tlsConfig, err := c.options()
 	if err != nil {
 		return err
 	}
 	opts = append(opts, kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return a.dialer.Connect(ctx, addr, tlsConfig)
+		return c.dialer.Connect(ctx, addr, tlsConfig)
 	}))
-	client, err := a.newClient([]string{r.Address}, opts, healthCheckOption())
+	client, err := c.newClient([]string{r.Address}, opts, healthCheckOption())
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ const diagnosisTimeout = time.Second
 // diagnose fetches the bootstrap brokers' health reports in the background after delay. wait blocks until
 // the reports are ready and returns them, or nil if ctx ended during the delay. It may be called more than
 // once.
-func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []NodeReport) {
+func (c *Connection) diagnose(ctx context.Context, delay time.Duration) (wait func() []NodeReport) {
 	reports := make(chan []NodeReport, 1)
 	go func() {
 		defer close(reports)
@@ -105,15 +105,15 @@ func (a *App) diagnose(ctx context.Context, delay time.Duration) (wait func() []
 		case <-time.After(delay):
 			ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
 			defer cancel()
-			reports <- a.FetchHealthReports(ctx, a.brokers)
+			reports <- c.FetchHealthReports(ctx, c.brokers)
 		}
 	}()
 	return sync.OnceValue(func() []NodeReport { return <-reports })
 }
 
 // diagnoseNow fetches the bootstrap brokers' health reports and waits for them.
-func (a *App) diagnoseNow(ctx context.Context) []NodeReport {
-	wait := a.diagnose(ctx, 0)
+func (c *Connection) diagnoseNow(ctx context.Context) []NodeReport {
+	wait := c.diagnose(ctx, 0)
 	return wait()
 }
 

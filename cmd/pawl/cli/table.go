@@ -21,7 +21,7 @@ import (
 // errTargetMissed is returned if a benchmark misses its target.
 var errTargetMissed = errors.New("not every target was met: see the lines marked missed or unknown")
 
-func (a *App) benchTable() *cobra.Command {
+func benchTable(console *Console) *cobra.Command {
 	cfg := contest.DefaultConfig("")
 	var goals, options []string
 	cmd := &cobra.Command{
@@ -48,7 +48,7 @@ Benchmarks:
 			if err != nil {
 				return err
 			}
-			return a.runTable(cmd, wanted, cfg)
+			return runTable(console, cmd, wanted, cfg)
 		},
 	}
 	flags := cmd.Flags()
@@ -59,7 +59,7 @@ Benchmarks:
 	flags.IntVar(&cfg.IdlePartitions, "idle-partitions", cfg.IdlePartitions, "partition count of the idle benchmark")
 	flags.StringVar(&cfg.Dir, "dir", os.TempDir(), "parent of the temporary data directories")
 	flags.StringArrayVar(&options, "serve-arg", nil, "extra argument for pawl serve, such as --set=key=value")
-	flags.BoolVar(&a.json, "json", false, "print JSON")
+	flags.BoolVar(&console.json, "json", false, "print JSON")
 	return cmd
 }
 
@@ -140,8 +140,8 @@ func selectGoals(all []contest.Goal, ids []string) (goals []contest.Goal, err er
 	return goals, nil
 }
 
-func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Config) error {
-	cfg.Progress = a.Progress
+func runTable(console *Console, cmd *cobra.Command, goals []contest.Goal, cfg contest.Config) error {
+	cfg.Progress = console.Progress
 	dir, err := os.MkdirTemp(cfg.Dir, "pawl-bench-")
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 	outcomes := []contest.Outcome{}
 	for _, goal := range goals {
 		outcome, err := contest.Run(cmd.Context(), goal, cfg)
-		a.Progress("")
+		console.Progress("")
 		if err != nil {
 			return err
 		}
@@ -160,14 +160,14 @@ func (a *App) runTable(cmd *cobra.Command, goals []contest.Goal, cfg contest.Con
 		for _, v := range outcome.Verdicts {
 			allMet = allMet && v.Met // a verdict says whether one target of the benchmark was met
 		}
-		if !a.json {
-			if err := outcome.Write(a.Out); err != nil {
+		if !console.json {
+			if err := outcome.Write(console.Out); err != nil {
 				return err
 			}
 		}
 	}
-	if a.json {
-		if err := json.NewEncoder(a.Out).Encode(outcomes); err != nil {
+	if console.json {
+		if err := json.NewEncoder(console.Out).Encode(outcomes); err != nil {
 			return err
 		}
 	}

@@ -31,17 +31,23 @@ import (
 
 // This file implements `pawl topic`.
 
-func (a *App) topicCommand() *cobra.Command {
+// topicCommands implements pawl topic.
+type topicCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (tc topicCommands) command(connFlags *connectionFlags, aliases ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "topic", Short: "Create, list, describe, alter and delete topics",
 		Example: `  pawl topic create orders --partitions 3
   pawl topic list`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
-	cmd.AddCommand(a.topicCreate(), a.topicList(), a.topicDescribe(), a.topicDelete(), a.topicUndelete(), a.topicPurge(),
-		a.topicAddPartitions(), a.topicConfig(), a.topicTrim())
-	for _, alias := range []*cobra.Command{a.produceCommand(), a.consumeCommand()} { // where rpk has them
+	connFlags.addTo(cmd)
+	cmd.AddCommand(tc.topicCreate(), tc.topicList(), tc.topicDescribe(), tc.topicDelete(), tc.topicUndelete(), tc.topicPurge(),
+		tc.topicAddPartitions(), tc.topicConfig(), tc.topicTrim())
+	for _, alias := range aliases { // where rpk has them
 		alias.Hidden = true
 		cmd.AddCommand(alias)
 	}
@@ -55,18 +61,18 @@ type topicOutcome struct {
 }
 
 // printChange prints the result of a change to a topic, or of its dry run.
-func (a *App) printChange(topic, verb, object string, o approval.Outcome) error {
+func (tc topicCommands) printChange(topic, verb, object string, o approval.Outcome) error {
 	result := struct {
 		topicOutcome
 		approval.Outcome
 	}{topicOutcome{topic, o.Verb(verb)}, o}
-	return a.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
+	return tc.console.Print(result, func(w io.Writer) { fmt.Fprintln(w, result.Done, object, topic) })
 }
 
 // eachTopic is WithClient for each distinct name. It continues after an error that a broker returns for one topic,
 // but not after one that would make the others wait as well.
-func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Context, *kgo.Client, string) error) error {
-	client, _, err := a.bootstrap(ctx)
+func (tc topicCommands) eachTopic(ctx context.Context, names []string, f func(context.Context, *kgo.Client, string) error) error {
+	client, _, err := tc.conn.bootstrap(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,10 +82,10 @@ func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Cont
 		if slices.Contains(names[:i], name) {
 			continue
 		}
-		topicCtx, cancel := context.WithTimeout(ctx, a.timeout.Duration)
+		topicCtx, cancel := context.WithTimeout(ctx, tc.conn.timeout.Duration)
 		err := f(topicCtx, client, name)
 		cancel()
-		errs = append(errs, a.explain(err, name))
+		errs = append(errs, tc.conn.explain(err, name))
 		isRejection := errors.As(err, new(*kerr.Error)) && !errors.Is(err, kerr.RequestTimedOut)
 		if rest := names[i+1:]; err != nil && !isRejection && len(rest) > 0 {
 			errs = append(errs, fmt.Errorf("not attempted: %s", strings.Join(rest, ", ")))
@@ -92,13 +98,13 @@ func (a *App) eachTopic(ctx context.Context, names []string, f func(context.Cont
 	return nil
 }
 
-func (a *App) topicCreate() *cobra.Command {
+func (tc topicCommands) topicCreate() *cobra.Command {
 	var partitions int32
 	var replication int16
 	var configs []string
 	var ifNotExists bool
 	cmd := &cobra.Command{
-		Use: "create NAME...", Short: "Create topics", Args: a.topicNames,
+		Use: "create NAME...", Short: "Create topics", Args: tc.topicNames,
 		Example: "  pawl topic create orders --partitions 3 --config retention.ms=86400000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			parsed, err := parseSettings("--config", configs)
@@ -109,11 +115,11 @@ func (a *App) topicCreate() *cobra.Command {
 			for key, value := range parsed {
 				values[key] = &value
 			}
-			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
-				admin := a.Admin(client)
+			return tc.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
+				admin := tc.conn.Admin(client)
 				created, err := admin.CreateTopic(ctx, partitions, replication, values, name)
 				if ifNotExists && errors.Is(err, kerr.TopicAlreadyExists) {
-					return a.Print(topicOutcome{name, "exists"}, func(w io.Writer) {
+					return tc.console.Print(topicOutcome{name, "exists"}, func(w io.Writer) {
 						fmt.Fprintf(w, "topic %s already exists, and is unchanged\n", name)
 					})
 				}
@@ -121,7 +127,7 @@ func (a *App) topicCreate() *cobra.Command {
 					return WithMessage(err, created.ErrMessage)
 				}
 				if values["min.insync.replicas"] != nil {
-					a.printMinISRWarning(ctx, admin, name)
+					tc.printMinISRWarning(ctx, admin, name)
 				}
 				result := struct {
 					Topic       string `json:"topic"`
@@ -129,7 +135,7 @@ func (a *App) topicCreate() *cobra.Command {
 					Partitions  int32  `json:"partitions"`
 					Replication int16  `json:"replication"`
 				}{name, formatTopicID(created.ID), created.NumPartitions, created.ReplicationFactor}
-				return a.Print(result, func(w io.Writer) {
+				return tc.console.Print(result, func(w io.Writer) {
 					fmt.Fprintf(w, "created topic %s: partitions %s, replication %s\n",
 						name, numberOrDefault(int64(created.NumPartitions)), numberOrDefault(int64(created.ReplicationFactor)))
 				})
@@ -204,8 +210,8 @@ func parseSettings(flag string, list []string) (map[string]string, error) {
 
 const sizesHelp = "Sizes are those on the leaders' disks, without tiered data, and need Describe on the cluster."
 
-func (a *App) topicList() *cobra.Command {
-	wide := wideFlag{app: a}
+func (tc topicCommands) topicList() *cobra.Command {
+	wide := wideFlag{console: tc.console}
 	var internal, deleted bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List topics", Long: "List topics.\n" + sizesHelp, Args: Positional(),
@@ -215,10 +221,10 @@ func (a *App) topicList() *cobra.Command {
 				return Usage("--deleted excludes --wide")
 			}
 			if deleted {
-				return a.WithController(cmd.Context(), "", a.listTrash)
+				return tc.conn.WithController(cmd.Context(), "", tc.listTrash)
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
-				admin := a.Admin(client)
+			return tc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+				admin := tc.conn.Admin(client)
 				list := admin.ListTopics
 				if internal {
 					list = admin.ListTopicsWithInternal
@@ -243,7 +249,7 @@ func (a *App) topicList() *cobra.Command {
 				for _, t := range topics.Sorted() {
 					lines = append(lines, line{t.Topic, len(t.Partitions), t.Partitions.NumReplicas(), sizes.total(t)})
 				}
-				return a.Print(lines, func(w io.Writer) {
+				return tc.console.Print(lines, func(w io.Writer) {
 					Row(w, wide.cells("TOPIC", "PARTITIONS", "REPLICATION", "SIZE")...)
 					for _, l := range lines {
 						size := formatKnown(l.SizeBytes, plural.Bytes)
@@ -289,15 +295,15 @@ func (d *describedTopic) tiered() bool {
 	return strings.EqualFold(strings.TrimSpace(d.Config["remote.storage.enable"]), "true")
 }
 
-func (a *App) topicDescribe() *cobra.Command {
-	wide := wideFlag{app: a}
+func (tc topicCommands) topicDescribe() *cobra.Command {
+	wide := wideFlag{console: tc.console}
 	const short = "Show the partitions, offsets, sizes and configuration of topics"
 	cmd := &cobra.Command{
 		Use: "describe NAME...", Short: short, Long: short + ".\n" + sizesHelp,
-		Args: a.topicNames, Example: "  pawl topic describe orders",
+		Args: tc.topicNames, Example: "  pawl topic describe orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
-				admin := a.Admin(client)
+			return tc.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
+				admin := tc.conn.Admin(client)
 				topic, err := lookupTopic(ctx, admin, name)
 				if err != nil {
 					return err
@@ -315,7 +321,7 @@ func (a *App) topicDescribe() *cobra.Command {
 				for i, p := range d.Partitions {
 					d.Partitions[i].SizeBytes = sizes[kclient.TopicPartition{Topic: name, Partition: p.Partition}]
 				}
-				return a.Print(d, func(w io.Writer) {
+				return tc.console.Print(d, func(w io.Writer) {
 					if name != args[0] {
 						Row(w)
 					}
@@ -420,10 +426,10 @@ func minISRWarning(minISR int, partitions []describedPartition) string {
 }
 
 // printMinISRWarning prints the minISRWarning of a topic, if it has one and can be looked up.
-func (a *App) printMinISRWarning(ctx context.Context, admin *kadm.Client, name string) {
+func (tc topicCommands) printMinISRWarning(ctx context.Context, admin *kadm.Client, name string) {
 	if topic, err := lookupTopic(ctx, admin, name); err == nil {
 		if text := describeTopic(ctx, admin, topic).Warning; text != "" {
-			fmt.Fprintln(a.Err, "warning: "+text)
+			fmt.Fprintln(tc.console.Err, "warning: "+text)
 		}
 	}
 }
@@ -454,26 +460,26 @@ func (d describedTopic) write(w io.Writer, wide wideFlag) {
 	}
 }
 
-func (a *App) topicDelete() *cobra.Command {
+func (tc topicCommands) topicDelete() *cobra.Command {
 	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete NAME...", Short: "Delete topics and their records",
-		Args: a.topicNames, Example: "  pawl topic delete orders",
+		Args: tc.topicNames, Example: "  pawl topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.Contains(args, metadata.Schemas) && !force {
 				return fmt.Errorf("topic %s holds the schema registry: after its deletion, ids are issued again and stored records "+
 					"are decoded with the wrong schemas; add --force if no stored record or running client uses its ids", metadata.Schemas)
 			}
-			return a.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
-				run := a.deleteTopic
+			return tc.eachTopic(cmd.Context(), args, func(ctx context.Context, client *kgo.Client, name string) error {
+				run := tc.deleteTopic
 				if dryRun {
-					run = a.previewDeletion
+					run = tc.previewDeletion
 				}
 				effects, err := run(ctx, client, name)
 				if err != nil {
 					return markDeletion(err)
 				}
-				return a.printChange(name, "delete", "topic", approval.Outcome{DryRun: dryRun, Effects: effects})
+				return tc.printChange(name, "delete", "topic", approval.Outcome{DryRun: dryRun, Effects: effects})
 			})
 		},
 	}
@@ -483,12 +489,12 @@ func (a *App) topicDelete() *cobra.Command {
 }
 
 // deleteTopic deletes any topic, including that of the schema registry.
-func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string) (effects []string, err error) {
+func (tc topicCommands) deleteTopic(ctx context.Context, client *kgo.Client, topic string) (effects []string, err error) {
 	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &topic}}}
 	if topic == metadata.Schemas {
 		req = registrywire.ResetRequest(topic)
 	}
-	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	req.TimeoutMillis = tc.conn.BrokerTimeoutMillis()
 	wire.AskForEffects(&req.Topics[0].UnknownTags)
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
@@ -498,12 +504,12 @@ func (a *App) deleteTopic(ctx context.Context, client *kgo.Client, topic string)
 		return nil, errors.New("the response lacks the topic")
 	}
 	t := &resp.Topics[0]
-	return a.printNotes(&t.UnknownTags), responseError(t.ErrorCode, t.ErrorMessage)
+	return tc.console.printNotes(&t.UnknownTags), responseError(t.ErrorCode, t.ErrorMessage)
 }
 
 func byReplicas(a, b kadm.PartitionDetail) int { return len(a.Replicas) - len(b.Replicas) }
 
-func (a *App) topicAddPartitions() *cobra.Command {
+func (tc topicCommands) topicAddPartitions() *cobra.Command {
 	return &cobra.Command{
 		Use: "add-partitions NAME N", Short: "Add N partitions to a topic",
 		Args: Positional("NAME", "N"), Example: "  pawl topic add-partitions orders 2",
@@ -512,7 +518,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 			if err != nil || add < 1 {
 				return Usage("N is %q, want the number of partitions to add", args[1])
 			}
-			return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+			return tc.conn.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
 				responses, err := admin.CreatePartitions(ctx, add, args[0])
 				if err != nil {
 					return err
@@ -523,11 +529,11 @@ func (a *App) topicAddPartitions() *cobra.Command {
 				if t, err := lookupTopic(ctx, admin, args[0]); err == nil && len(t.Partitions) > 0 {
 					first := len(t.Partitions[0].Replicas)
 					if most := slices.MaxFunc(t.Partitions.Sorted(), byReplicas); len(most.Replicas) > first {
-						a.printNote(advice.Sprintf("new partitions get as many replicas as partition 0, which has %d, but partition %d has %d: unless a move is under way, run `pawl topic replicas %s %[3]d`",
+						tc.console.printNote(advice.Sprintf("new partitions get as many replicas as partition 0, which has %d, but partition %d has %d: unless a move is under way, run `pawl topic replicas %s %[3]d`",
 							first, most.Partition, len(most.Replicas), args[0]))
 					}
 				}
-				return a.Print(topicOutcome{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
+				return tc.console.Print(topicOutcome{args[0], "added " + plural.Count(int64(add), "partition")}, func(w io.Writer) {
 					fmt.Fprintf(w, "added %s to topic %s\n", plural.Count(int64(add), "partition"), args[0])
 				})
 			})
@@ -535,7 +541,7 @@ func (a *App) topicAddPartitions() *cobra.Command {
 	}
 }
 
-func (a *App) topicConfig() *cobra.Command {
+func (tc topicCommands) topicConfig() *cobra.Command {
 	var set, unset []string
 	var now, dryRun bool
 	cmd := &cobra.Command{
@@ -551,32 +557,32 @@ func (a *App) topicConfig() *cobra.Command {
 			for _, key := range unset { // brokers accept any key, without effect
 				name, _, _ := strings.Cut(key, "=")
 				if meant := metadata.SuggestConfig(name, metadata.TopicConfigs()); meant != "" && meant != key {
-					fmt.Fprintf(a.Err, "warning: --unset %q has no effect; did you mean %s?\n", key, meant)
+					fmt.Fprintf(tc.console.Err, "warning: --unset %q has no effect; did you mean %s?\n", key, meant)
 				}
 			}
 			if len(changes) == 0 && !now {
-				return a.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
-					return a.showConfig(ctx, admin, args[0])
+				return tc.conn.WithAdmin(cmd.Context(), args[0], func(ctx context.Context, admin *kadm.Client) error {
+					return tc.showConfig(ctx, admin, args[0])
 				})
 			}
-			return a.WithController(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
-				admin := a.Admin(client)
+			return tc.conn.WithController(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+				admin := tc.conn.Admin(client)
 				resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: args[0]}
 				for _, c := range changes {
 					resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
 						Name: c.Name, Op: kmsg.IncrementalAlterConfigOp(c.Op), Value: c.Value,
 					})
 				}
-				effects, err := a.ChangeConfig(ctx, client, resource, now, dryRun)
+				effects, err := tc.conn.ChangeConfig(ctx, client, resource, now, dryRun)
 				if err != nil {
 					return err
 				}
 				isMinISR := func(c kadm.AlterConfig) bool { return c.Name == "min.insync.replicas" }
 				if !dryRun && slices.ContainsFunc(changes, isMinISR) {
-					a.printMinISRWarning(ctx, admin, args[0])
+					tc.printMinISRWarning(ctx, admin, args[0])
 				}
 				outcome := approval.Outcome{DryRun: dryRun, Effects: effects}
-				return a.printChange(args[0], "change", "the configuration of topic", outcome)
+				return tc.printChange(args[0], "change", "the configuration of topic", outcome)
 			})
 		},
 	}
@@ -604,7 +610,7 @@ func parseConfigChanges(set, unset []string) (changes []kadm.AlterConfig, err er
 	return changes, nil
 }
 
-func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) error {
+func (tc topicCommands) showConfig(ctx context.Context, admin *kadm.Client, topic string) error {
 	configs, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
 		return err
@@ -624,10 +630,10 @@ func (a *App) showConfig(ctx context.Context, admin *kadm.Client, topic string) 
 		}
 	}
 	slices.SortFunc(lines, func(a, b line) int { return strings.Compare(a.Key, b.Key) })
-	return a.Print(lines, func(w io.Writer) {
+	return tc.console.Print(lines, func(w io.Writer) {
 		Row(w, "KEY", "VALUE", "SOURCE")
 		for _, l := range lines {
-			if terminal.IsTerminal(a.Out) {
+			if terminal.IsTerminal(tc.console.Out) {
 				l.Value = units.Format(l.Key, l.Value)
 			}
 			Row(w, l.Key, l.Value, l.Source)

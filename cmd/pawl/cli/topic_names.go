@@ -16,12 +16,12 @@ import (
 
 // topicNames rejects the whole command if one of several names is invalid, or is more likely a part of a flag whose
 // absence would cost records. Any valid name may follow "--".
-func (a *App) topicNames(cmd *cobra.Command, args []string) error {
+func (tc topicCommands) topicNames(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 {
 		return Positional("NAME")(cmd, args)
 	}
 	for i, name := range args {
-		setting := a.configBefore(cmd, name)
+		setting := tc.configBefore(cmd, name)
 		key, value, _ := strings.Cut(setting, "=")
 		switch dash := cmd.ArgsLenAtDash(); {
 		case strings.Contains(name, "="):
@@ -43,11 +43,11 @@ func (a *App) topicNames(cmd *cobra.Command, args []string) error {
 }
 
 // configBefore returns the value of --config that directly precedes an argument on the command line, or "".
-func (a *App) configBefore(cmd *cobra.Command, arg string) string {
-	i := slices.Index(a.args, arg)
+func (tc topicCommands) configBefore(cmd *cobra.Command, arg string) string {
+	i := slices.Index(tc.console.args, arg)
 	if f := cmd.Flag("config"); f != nil && i > 0 {
 		for _, setting := range f.Value.(pflag.SliceValue).GetSlice() {
-			if setting != "" && strings.HasSuffix(a.args[i-1], setting) {
+			if setting != "" && strings.HasSuffix(tc.console.args[i-1], setting) {
 				return setting
 			}
 		}

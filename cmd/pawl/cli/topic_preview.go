@@ -20,8 +20,8 @@ import (
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-func (a *App) previewDeletion(ctx context.Context, client *kgo.Client, name string) ([]string, error) {
-	topic, err := lookupTopic(kadm.WithAuthorizedOps(ctx), a.Admin(client), name)
+func (tc topicCommands) previewDeletion(ctx context.Context, client *kgo.Client, name string) ([]string, error) {
+	topic, err := lookupTopic(kadm.WithAuthorizedOps(ctx), tc.conn.Admin(client), name)
 	if err != nil {
 		return nil, err
 	}
@@ -34,13 +34,13 @@ func (a *App) previewDeletion(ctx context.Context, client *kgo.Client, name stri
 	}
 	millis, _ := strconv.ParseInt(strings.TrimSpace(settings[metadata.TrashRetentionConfig]), 10, 64)
 	trash := impact.Trash(millis)
-	switch listing, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); {
+	switch listing, err := tc.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList}); {
 	case listing.Off != "" || metadata.IsInternal(name):
 		trash = impact.NoTrash
 	case err != nil || settingsErr != nil:
 		trash = impact.UnknownTrash
 	}
-	return a.printEffects(impact.DeleteTopic(name, trash)), nil
+	return tc.console.printEffects(impact.DeleteTopic(name, trash)), nil
 }
 
 // previewTrim fails as deleteRecords would, or returns the current log start offsets.

@@ -23,7 +23,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-func (a *App) topicUndelete() *cobra.Command {
+func (tc topicCommands) topicUndelete() *cobra.Command {
 	var as string
 	var replace bool
 	cmd := &cobra.Command{
@@ -32,7 +32,7 @@ func (a *App) topicUndelete() *cobra.Command {
 the one that was deleted last comes back. Select another by its name in the trash: see pawl topic list --deleted.`,
 		Example: "  pawl topic undelete orders\n  pawl topic undelete orders --as orders-old",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
+			return tc.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
 				earlier, t := found[:len(found)-1], found[len(found)-1]
 				if !cmd.Flags().Changed("as") {
 					as = t.Topic
@@ -44,21 +44,21 @@ the one that was deleted last comes back. Select another by its name in the tras
 				if replace {
 					req.Action = wire.TrashReplace
 				}
-				if _, err := a.requestTrash(ctx, client, req); err != nil {
+				if _, err := tc.conn.requestTrash(ctx, client, req); err != nil {
 					return err
 				}
 				if len(earlier) > 0 {
-					a.printNote("the trash has earlier topics of that name: " + trashNames(earlier))
+					tc.console.printNote("the trash has earlier topics of that name: " + trashNames(earlier))
 				}
 				if as != t.Topic {
 					effects, err := renameEffects(ctx, client, t.Topic, as)
 					if err != nil {
 						effects = []string{"cannot tell whose access changes with the name: " + err.Error()}
 					}
-					a.PrintEffects(effects)
-					a.noteNewSubjects(ctx, as)
+					tc.console.PrintEffects(effects)
+					tc.noteNewSubjects(ctx, as)
 				}
-				return a.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
+				return tc.console.Print(topicOutcome{as, "undeleted"}, func(w io.Writer) { fmt.Fprintf(w, "undeleted topic %s\n", terminal.Quote(as)) })
 			})
 		},
 	}
@@ -68,9 +68,9 @@ the one that was deleted last comes back. Select another by its name in the tras
 }
 
 // noteNewSubjects says which subjects a renamed topic needs, if the caller may read its settings.
-func (a *App) noteNewSubjects(ctx context.Context, topic string) {
+func (tc topicCommands) noteNewSubjects(ctx context.Context, topic string) {
 	var config kadm.ResourceConfig
-	_ = a.Watch(ctx, topic, func(ctx context.Context, admin *kadm.Client) (bool, error) {
+	_ = tc.conn.Watch(ctx, topic, func(ctx context.Context, admin *kadm.Client) (bool, error) {
 		described, err := admin.DescribeTopicConfigs(ctx, topic)
 		config, _ = described.On(topic, nil)
 		return !errors.Is(config.Err, kerr.UnknownTopicOrPartition), err // a broker may not know the name yet
@@ -79,27 +79,27 @@ func (a *App) noteNewSubjects(ctx context.Context, topic string) {
 		for _, part := range []string{"key", "value"} {
 			if c.Key == "confluent."+part+".schema.validation" && strings.EqualFold(c.MaybeValue(), "true") {
 				reason := fmt.Sprintf("schema validation rejects records until their schema is registered under subject %s-%s", topic, part)
-				a.printNote(impact.Effect{Kind: impact.Unwritable, Subject: topic, Reason: reason}.String())
+				tc.console.printNote(impact.Effect{Kind: impact.Unwritable, Subject: topic, Reason: reason}.String())
 			}
 		}
 	}
 }
 
-func (a *App) topicPurge() *cobra.Command {
+func (tc topicCommands) topicPurge() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use: "purge NAME", Short: "Erase a deleted topic from the trash", Args: Positional("NAME"), Example: "  pawl topic purge orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
+			return tc.withTrashed(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client, found []wire.TrashedTopic) error {
 				if len(found) > 1 && !all {
 					return fmt.Errorf("the trash has %d topics of that name: add --all, or name one of %s", len(found), trashNames(found))
 				}
 				for _, t := range found {
-					if _, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashPurge, Topic: t.TrashName}); err != nil {
+					if _, err := tc.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashPurge, Topic: t.TrashName}); err != nil {
 						return err
 					}
 				}
-				return a.Print(topicOutcome{args[0], "purged"}, func(w io.Writer) { fmt.Fprintf(w, "purged topic %s\n", args[0]) })
+				return tc.console.Print(topicOutcome{args[0], "purged"}, func(w io.Writer) { fmt.Fprintf(w, "purged topic %s\n", args[0]) })
 			})
 		},
 	}
@@ -107,19 +107,19 @@ func (a *App) topicPurge() *cobra.Command {
 	return cmd
 }
 
-func (a *App) listTrash(ctx context.Context, client *kgo.Client) error {
-	listing, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+func (tc topicCommands) listTrash(ctx context.Context, client *kgo.Client) error {
+	listing, err := tc.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
 	if err != nil {
 		return err
 	}
-	a.printNote(listing.Off)
+	tc.console.printNote(listing.Off)
 	format := func(millis int64) string {
 		if millis == 0 {
 			return "-"
 		}
 		return time.UnixMilli(millis).UTC().Format(time.RFC3339)
 	}
-	return a.Print(listing.Topics, func(w io.Writer) {
+	return tc.console.Print(listing.Topics, func(w io.Writer) {
 		Row(w, "TOPIC", "PARTITIONS", "DELETED", "EXPIRES", "NAME IN THE TRASH")
 		for _, t := range listing.Topics {
 			Row(w, t.Topic, t.Partitions, format(t.DeletedAt), format(t.ExpiresAt), t.TrashName)
@@ -129,16 +129,16 @@ func (a *App) listTrash(ctx context.Context, client *kgo.Client) error {
 
 // withTrashed calls f with the topics in the trash that have or had a name, in the order of their deletion. It fails if
 // there are none.
-func (a *App) withTrashed(ctx context.Context, name string, f func(context.Context, *kgo.Client, []wire.TrashedTopic) error) error {
-	return a.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		listing, err := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+func (tc topicCommands) withTrashed(ctx context.Context, name string, f func(context.Context, *kgo.Client, []wire.TrashedTopic) error) error {
+	return tc.conn.WithController(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		listing, err := tc.conn.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
 		if err != nil {
 			return err
 		}
 		found := slices.DeleteFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic != name && t.TrashName != name })
 		if len(found) == 0 {
 			if listing.Off != "" {
-				a.printNote(listing.Off + "; it keeps later deletions after pawl cluster config --set pawl.trash.retention.ms=1d")
+				tc.console.printNote(listing.Off + "; it keeps later deletions after pawl cluster config --set pawl.trash.retention.ms=1d")
 			}
 			return fmt.Errorf("topic %s is not in the trash: see pawl topic list --deleted", name)
 		}
@@ -147,14 +147,14 @@ func (a *App) withTrashed(ctx context.Context, name string, f func(context.Conte
 }
 
 // undeleteAdvice returns how to bring back an unknown topic, or "" if the trash is not known to have it.
-func (a *App) undeleteAdvice(topic string) (text string) {
+func (c *Connection) undeleteAdvice(topic string) (text string) {
 	if topic == "" {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), diagnosisTimeout)
 	defer cancel()
-	_ = a.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
-		listing, _ := a.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
+	_ = c.WithClient(ctx, "", func(ctx context.Context, client *kgo.Client) error {
+		listing, _ := c.requestTrash(ctx, client, wire.TrashRequest{Action: wire.TrashList})
 		if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.Topic == topic }) {
 			text = advice.Sprintf("deleted, and in the trash: bring it back with: `pawl topic undelete %s`", topic)
 		} else if slices.ContainsFunc(listing.Topics, func(t wire.TrashedTopic) bool { return t.TrashName == topic }) {
@@ -175,9 +175,9 @@ func trashNames(topics []wire.TrashedTopic) string {
 
 var errNoTrash = errors.New("the cluster has no trash: its controller is not pawl, or is an older release")
 
-func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.TrashRequest) (wire.TrashListing, error) {
+func (c *Connection) requestTrash(ctx context.Context, client *kgo.Client, r wire.TrashRequest) (wire.TrashListing, error) {
 	req := r.Request()
-	req.TimeoutMillis = a.BrokerTimeoutMillis()
+	req.TimeoutMillis = c.BrokerTimeoutMillis()
 	resp, err := req.RequestWith(ctx, client)
 	if err == nil {
 		err = responseError(resp.ErrorCode, resp.ErrorMessage)
@@ -190,19 +190,19 @@ func (a *App) requestTrash(ctx context.Context, client *kgo.Client, r wire.Trash
 		return listing, errNoTrash
 	}
 	effects, _ := impact.Attached(&resp.UnknownTags, listing.Effects...)
-	a.printEffects(effects)
+	c.console.printEffects(effects)
 	return listing, nil
 }
 
 // AlterConfig changes the configs of one resource, and prints the effects and what the trash keeps. With now, a lowered retention
 // does not wait.
-func (a *App) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now bool) error {
-	_, err := a.ChangeConfig(ctx, client, resource, now, false)
+func (c *Connection) AlterConfig(ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now bool) error {
+	_, err := c.ChangeConfig(ctx, client, resource, now, false)
 	return err
 }
 
 // ChangeConfig is AlterConfig with a dry run. It returns every effect, or nil if the cluster does not report them.
-func (a *App) ChangeConfig(
+func (c *Connection) ChangeConfig(
 	ctx context.Context, client *kgo.Client, resource kmsg.IncrementalAlterConfigsRequestResource, now, dryRun bool,
 ) (effects []string, err error) {
 	if now {
@@ -227,39 +227,10 @@ func (a *App) ChangeConfig(
 		if err := responseError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, err
 		}
-		effects = a.printNotes(&r.UnknownTags)
+		effects = c.console.printNotes(&r.UnknownTags)
 	}
 	if dryRun && effects == nil {
-		a.printNote("the change is valid, but its effects are unknown: the controller is older, or is not pawl")
+		c.console.printNote("the change is valid, but its effects are unknown: the controller is older, or is not pawl")
 	}
 	return effects, nil
-}
-
-// PrintEffects prints, on stderr, what a change makes unreadable, unwritable, less durable or irreversible.
-func (a *App) PrintEffects(sentences []string) {
-	for _, text := range sentences {
-		a.printNote(text)
-	}
-}
-
-// printEffects prints a summary of effects, and returns all their sentences.
-func (a *App) printEffects(effects []impact.Effect) []string {
-	a.PrintEffects(impact.Summary(effects))
-	return append([]string{}, impact.Sentences(effects)...)
-}
-
-// printNotes is printEffects for a response, with the notice of the trash. It returns nil if the effects are unknown.
-func (a *App) printNotes(tags *kmsg.Tags) (sentences []string) {
-	if effects, ok := impact.Attached(tags); ok {
-		sentences = a.printEffects(effects)
-	}
-	text, _ := wire.GetTagBytes(tags, wire.TagTrashNotice)
-	a.printNote(string(text))
-	return sentences
-}
-
-func (a *App) printNote(text string) {
-	if text != "" {
-		fmt.Fprintln(a.Err, "note: "+terminal.Quote(a.withUnits(text)))
-	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/pawlbroker/pawl/internal/impact"
 )
 
-func (a *App) topicTrim() *cobra.Command {
+func (tc topicCommands) topicTrim() *cobra.Command {
 	var partition int32
 	var before string
 	var all, dryRun bool
@@ -49,10 +49,10 @@ func (a *App) topicTrim() *cobra.Command {
 			if _, isOffset := target.absolute(); isOffset && all { // more likely an age without its unit
 				return Usage("--before %s is an offset, which needs --partition: give an age such as 7d, a time or end", before)
 			}
-			return a.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
+			return tc.conn.WithClient(cmd.Context(), args[0], func(ctx context.Context, client *kgo.Client) error {
 				offsets, err := resolveTrim(ctx, client, args[0], partition, target)
 				if err == nil {
-					err = a.trim(ctx, a.Admin(client), args[0], offsets, dryRun)
+					err = tc.trim(ctx, tc.conn.Admin(client), args[0], offsets, dryRun)
 				}
 				return markDeletion(err)
 			})
@@ -147,7 +147,7 @@ type trimResult struct {
 }
 
 // trim prints a result for each partition that it has trimmed, even if others fail.
-func (a *App) trim(ctx context.Context, admin *kadm.Client, topic string, before map[int32]int64, dryRun bool) error {
+func (tc topicCommands) trim(ctx context.Context, admin *kadm.Client, topic string, before map[int32]int64, dryRun bool) error {
 	run := deleteRecords
 	var sizes probe.ReplicaSizes // for the disk space that the trim of one partition frees
 	if dryRun {
@@ -167,7 +167,7 @@ func (a *App) trim(ctx context.Context, admin *kadm.Client, topic string, before
 		outcome := approval.Outcome{DryRun: dryRun, Effects: append([]string{}, impact.Sentences(own)...)}
 		results = append(results, trimResult{topic, p, starts[p], sizes.Freed(ctx, admin), outcome})
 	}
-	a.printEffects(effects)
+	tc.console.printEffects(effects)
 	for _, r := range results {
 		text := fmt.Sprintf("begins at offset %d", r.Start)
 		if dryRun && before[r.Partition] <= r.Start {
@@ -179,7 +179,7 @@ func (a *App) trim(ctx context.Context, admin *kadm.Client, topic string, before
 			text += "\n" + r.Freed.String()
 		}
 		write := func(w io.Writer) { fmt.Fprintln(w, "topic", topic, "partition", r.Partition, text) }
-		err = cmp.Or(err, a.Print(r, write))
+		err = cmp.Or(err, tc.console.Print(r, write))
 	}
 	return err
 }

@@ -17,15 +17,21 @@ import (
 
 var txnStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence", "CompleteCommit", "CompleteAbort"}
 
-func txnCommand(a *App) *cobra.Command {
+// txnCommands implements pawl txn.
+type txnCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (tc txnCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "txn", Short: "List, describe and abort transactions",
 		Example: `  pawl txn list --state Ongoing
   pawl txn find-hanging`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
-	cmd.AddCommand(txnList(a), txnDescribe(a), txnFindHanging(a), txnAbort(a))
+	connFlags.addTo(cmd)
+	cmd.AddCommand(tc.txnList(), tc.txnDescribe(), tc.txnFindHanging(), tc.txnAbort())
 	return cmd
 }
 
@@ -36,7 +42,7 @@ type listedTxn struct {
 	Coordinator int32  `json:"coordinator"`
 }
 
-func txnList(a *App) *cobra.Command {
+func (tc txnCommands) txnList() *cobra.Command {
 	var states []string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the transactional ids", Args: Positional(), Example: "  pawl txn list --state Ongoing",
@@ -48,11 +54,11 @@ func txnList(a *App) *cobra.Command {
 				}
 				states[i] = txnStates[known]
 			}
-			return a.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
+			return tc.conn.WithClient(cmd.Context(), "", func(ctx context.Context, client *kgo.Client) error {
 				if err := awaitBrokers(ctx, client); err != nil {
 					return err
 				}
-				listed, err := a.Admin(client).ListTransactions(ctx, nil, states)
+				listed, err := tc.conn.Admin(client).ListTransactions(ctx, nil, states)
 				if err != nil {
 					return err
 				}
@@ -60,7 +66,7 @@ func txnList(a *App) *cobra.Command {
 				for _, txn := range listed.Sorted() {
 					txns = append(txns, listedTxn{txn.TxnID, txn.State, txn.ProducerID, txn.Coordinator})
 				}
-				return a.Print(txns, func(w io.Writer) {
+				return tc.console.Print(txns, func(w io.Writer) {
 					Row(w, "TRANSACTIONAL-ID", "STATE", "PRODUCER-ID", "COORDINATOR")
 					for _, txn := range txns {
 						Row(w, txn.ID, txn.State, txn.ProducerID, txn.Coordinator)
@@ -88,17 +94,17 @@ type topicPartition struct {
 
 func (p topicPartition) String() string { return fmt.Sprintf("%s/%d", p.Topic, p.Partition) }
 
-func txnDescribe(a *App) *cobra.Command {
+func (tc txnCommands) txnDescribe() *cobra.Command {
 	return &cobra.Command{
 		Use: "describe ID", Short: "Show the producer and the transaction of a transactional id",
 		Args: Positional("ID"), Example: "  pawl txn describe billing-1",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return tc.conn.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				txn, err := describeTxn(ctx, admin, args[0])
 				if err != nil {
 					return err
 				}
-				return a.Print(txn, txn.write)
+				return tc.console.Print(txn, txn.write)
 			})
 		},
 	}

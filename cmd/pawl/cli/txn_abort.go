@@ -36,7 +36,7 @@ func newHangingTxn(p kadm.DescribedProducer) hangingTxn {
 	return hangingTxn{topicPartition{p.Topic, p.Partition}, p.CurrentTxnStartOffset, p.ProducerID, p.ProducerEpoch, p.LastTimestamp}
 }
 
-func txnFindHanging(a *App) *cobra.Command {
+func (tc txnCommands) txnFindHanging() *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
 		Use: "find-hanging", Short: "Find open transactions that no coordinator will end", Args: Positional(),
@@ -44,8 +44,8 @@ func txnFindHanging(a *App) *cobra.Command {
 time out, and block read_committed consumers and compaction. Exits with 1 if there is one.`,
 		Example: "  pawl txn find-hanging --topic orders",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
-				return printHanging(ctx, a, client, topic)
+			return tc.conn.WithClient(cmd.Context(), topic, func(ctx context.Context, client *kgo.Client) error {
+				return tc.printHanging(ctx, client, topic)
 			})
 		},
 	}
@@ -75,14 +75,14 @@ func findHanging(ctx context.Context, client *kgo.Client, partitions kadm.Topics
 
 // printHanging lists the hanging transactions of a topic, or of all if topic is empty. It returns an error
 // if there are any, so that the command exits with 1.
-func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string) error {
+func (tc txnCommands) printHanging(ctx context.Context, client *kgo.Client, topic string) error {
 	var names []string
 	if topic != "" {
 		names = []string{topic}
 	} else if isHidden, _ := hidden.Topics(ctx, client); isHidden {
-		fmt.Fprintln(a.Err, "warning: this covers only the topics that you may describe")
+		fmt.Fprintln(tc.console.Err, "warning: this covers only the topics that you may describe")
 	}
-	topics, err := a.Admin(client).ListTopicsWithInternal(ctx, names...)
+	topics, err := tc.conn.Admin(client).ListTopicsWithInternal(ctx, names...)
 	if err = errors.Join(err, topics.Error()); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 	for _, p := range found {
 		txns = append(txns, newHangingTxn(p))
 	}
-	err = a.Print(txns, func(w io.Writer) {
+	err = tc.console.Print(txns, func(w io.Writer) {
 		if len(txns) == 0 {
 			Row(w, "no hanging transactions")
 			return
@@ -111,7 +111,7 @@ func printHanging(ctx context.Context, a *App, client *kgo.Client, topic string)
 		plural.Count(int64(len(txns)), "hanging transaction"), txns[0].Topic, txns[0].Partition, txns[0].StartOffset)
 }
 
-func txnAbort(a *App) *cobra.Command {
+func (tc txnCommands) txnAbort() *cobra.Command {
 	var target topicPartition
 	var startOffset int64
 	cmd := &cobra.Command{
@@ -128,11 +128,11 @@ if a coordinator tracks the transaction, because its other partitions could stil
 			if !byID && !byPosition {
 				return Usage("give either one transactional id, or --topic, --partition and --start-offset")
 			}
-			return a.WithClient(cmd.Context(), target.Topic, func(ctx context.Context, client *kgo.Client) error {
+			return tc.conn.WithClient(cmd.Context(), target.Topic, func(ctx context.Context, client *kgo.Client) error {
 				if byID {
-					return abortOngoing(ctx, a, client, args[0])
+					return tc.abortOngoing(ctx, client, args[0])
 				}
-				return abortHanging(ctx, a, client, target, startOffset)
+				return tc.abortHanging(ctx, client, target, startOffset)
 			})
 		},
 	}
@@ -142,8 +142,8 @@ if a coordinator tracks the transaction, because its other partitions could stil
 	return cmd
 }
 
-func abortOngoing(ctx context.Context, a *App, client *kgo.Client, id string) error {
-	txn, err := describeTxn(ctx, a.Admin(client), id)
+func (tc txnCommands) abortOngoing(ctx context.Context, client *kgo.Client, id string) error {
+	txn, err := describeTxn(ctx, tc.conn.Admin(client), id)
 	if err != nil {
 		return err
 	}
@@ -153,10 +153,10 @@ func abortOngoing(ctx context.Context, a *App, client *kgo.Client, id string) er
 	if err := fenceProducer(ctx, client, txn); err != nil {
 		return err
 	}
-	if txn, err = describeTxn(ctx, a.Admin(client), id); err != nil {
+	if txn, err = describeTxn(ctx, tc.conn.Admin(client), id); err != nil {
 		return err
 	}
-	return a.Print(txn, func(w io.Writer) {
+	return tc.console.Print(txn, func(w io.Writer) {
 		fmt.Fprintf(w, "fenced the producer of %s and aborted its uncommitted records\n", terminal.Quote(id))
 	})
 }
@@ -181,8 +181,8 @@ func fenceProducer(ctx context.Context, client *kgo.Client, txn describedTxn) er
 	}
 }
 
-func abortHanging(ctx context.Context, a *App, client *kgo.Client, target topicPartition, startOffset int64) error {
-	topic, err := lookupTopic(ctx, a.Admin(client), target.Topic)
+func (tc txnCommands) abortHanging(ctx context.Context, client *kgo.Client, target topicPartition, startOffset int64) error {
+	topic, err := lookupTopic(ctx, tc.conn.Admin(client), target.Topic)
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func abortHanging(ctx context.Context, a *App, client *kgo.Client, target topicP
 	if err := hanging.Abort(ctx, client, found[i]); err != nil {
 		return err
 	}
-	return a.Print(newHangingTxn(found[i]), func(w io.Writer) {
+	return tc.console.Print(newHangingTxn(found[i]), func(w io.Writer) {
 		fmt.Fprintf(w, "aborted the transaction of producer %d at offset %d of %v\n", found[i].ProducerID, startOffset, target)
 	})
 }

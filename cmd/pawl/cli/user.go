@@ -26,15 +26,21 @@ const maxPasswordBytes = 4096
 
 var scramMechanisms = []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
 
-func userCommand(a *App) *cobra.Command {
+// userCommands implements pawl user.
+type userCommands struct {
+	console *Console
+	conn    *Connection
+}
+
+func (uc userCommands) command(connFlags *connectionFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "user", Short: "Manage SCRAM users",
 		Example: `  pawl user create alice
   pawl user list`,
 	}
 	RequireSubcommand(cmd)
-	a.ClientFlags(cmd)
-	cmd.AddCommand(userUpsert(a, "create", "Create a user"), userUpsert(a, "update", "Change a user's password"), userList(a), userDelete(a))
+	connFlags.addTo(cmd)
+	cmd.AddCommand(uc.userUpsert("create", "Create a user"), uc.userUpsert("update", "Change a user's password"), uc.userList(), uc.userDelete())
 	return cmd
 }
 
@@ -50,8 +56,8 @@ func newCredential(user string, mechanism kadm.ScramMechanism, iterations int32)
 	return credential{user, mechanism.String(), iterations, mechanism}
 }
 
-func printCredentials(a *App, credentials []credential) error {
-	return a.Print(credentials, func(w io.Writer) {
+func printCredentials(console *Console, credentials []credential) error {
+	return console.Print(credentials, func(w io.Writer) {
 		Row(w, "USER", "MECHANISM", "ITERATIONS")
 		for _, c := range credentials {
 			Row(w, c.User, c.Mechanism, c.Iterations)
@@ -108,7 +114,7 @@ func parseMechanisms(name string) ([]kadm.ScramMechanism, error) {
 
 // userUpsert returns `pawl user create` or `pawl user update`, according to verb. Both send the same
 // request, and differ only in whether the user must already exist.
-func userUpsert(a *App, verb, short string) *cobra.Command {
+func (uc userCommands) userUpsert(verb, short string) *cobra.Command {
 	var mechanism string
 	var iterations int32
 	cmd := &cobra.Command{
@@ -127,11 +133,11 @@ input, so that it stays out of the shell's history and the process list.`,
 			case iterations < minIterations || iterations > maxIterations:
 				return Usage("--iterations %d: want %d to %d", iterations, minIterations, maxIterations)
 			}
-			password, err := readPassword(a)
+			password, err := readPassword(uc.console)
 			if err != nil {
 				return err
 			}
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return uc.conn.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				existing, err := describeCredentials(ctx, admin, user)
 				switch {
 				case err != nil:
@@ -151,13 +157,13 @@ input, so that it stays out of the shell's history and the process list.`,
 				}
 				for _, c := range existing {
 					if !slices.Contains(mechanisms, c.mechanism) {
-						fmt.Fprintf(a.Err, "warning: the password for %s is unchanged and still logs in: omit --mechanism to change both\n", c.Mechanism)
+						fmt.Fprintf(uc.console.Err, "warning: the password for %s is unchanged and still logs in: omit --mechanism to change both\n", c.Mechanism)
 					}
 				}
 				if verb == "create" {
-					a.noteACLsOf(ctx, admin, user)
+					uc.noteACLsOf(ctx, admin, user)
 				}
-				return printCredentials(a, written)
+				return printCredentials(uc.console, written)
 			})
 		},
 	}
@@ -167,18 +173,18 @@ input, so that it stays out of the shell's history and the process list.`,
 }
 
 // noteACLsOf says that ACLs name a user, if the caller may read them.
-func (a *App) noteACLsOf(ctx context.Context, admin *kadm.Client, user string) {
+func (uc userCommands) noteACLsOf(ctx context.Context, admin *kadm.Client, user string) {
 	described, _ := admin.DescribeACLs(ctx, kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations().Allow("User:"+user).AllowHosts())
 	if len(described) > 0 && len(described[0].Described) > 0 {
-		a.printNote(fmt.Sprintf("user %s gains the access of %s: see pawl acl list", terminal.Quote(user), plural.Count(len(described[0].Described), "existing ACL")))
+		uc.console.printNote(fmt.Sprintf("user %s gains the access of %s: see pawl acl list", terminal.Quote(user), plural.Count(len(described[0].Described), "existing ACL")))
 	}
 }
 
-func readPassword(a *App) (password string, err error) {
-	if terminal.IsTerminal(a.In) {
-		password, err = promptPassword(a.In.(*os.File), a.Err)
+func readPassword(console *Console) (password string, err error) {
+	if terminal.IsTerminal(console.In) {
+		password, err = promptPassword(console.In.(*os.File), console.Err)
 	} else {
-		password, err = readPasswordLine(a.In, maxPasswordBytes)
+		password, err = readPasswordLine(console.In, maxPasswordBytes)
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
@@ -213,22 +219,22 @@ func promptPassword(in *os.File, out io.Writer) (string, error) {
 	return typed[0], nil
 }
 
-func userList(a *App) *cobra.Command {
+func (uc userCommands) userList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the users and their mechanisms", Args: Positional(), Example: "  pawl user list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return uc.conn.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				credentials, err := describeCredentials(ctx, admin)
 				if err != nil {
 					return err
 				}
-				return printCredentials(a, credentials)
+				return printCredentials(uc.console, credentials)
 			})
 		},
 	}
 }
 
-func userDelete(a *App) *cobra.Command {
+func (uc userCommands) userDelete() *cobra.Command {
 	var mechanism string
 	var force bool
 	cmd := &cobra.Command{
@@ -241,7 +247,7 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 			if err != nil {
 				return err
 			}
-			return a.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
+			return uc.conn.WithAdmin(cmd.Context(), "", func(ctx context.Context, admin *kadm.Client) error {
 				credentials, err := describeCredentials(ctx, admin, args[0])
 				if err != nil {
 					return err
@@ -251,14 +257,14 @@ last until they must re-authenticate. To revoke access at once, delete the ACLs 
 					return fmt.Errorf("user %q has no %s credential: see pawl user list", args[0], cmp.Or(mechanism, "SCRAM"))
 				}
 				if !force {
-					a.warnOfOwnCredential(ctx, credentials)
+					uc.warnOfOwnCredential(ctx, credentials)
 				}
 				for _, c := range credentials {
 					if err := alterCredential(ctx, admin, c, ""); err != nil {
 						return err
 					}
 				}
-				return printCredentials(a, credentials)
+				return printCredentials(uc.console, credentials)
 			})
 		},
 	}

@@ -54,15 +54,15 @@ func (v Version) String() string {
 	return s + " " + v.Go
 }
 
-func (a *App) versionCommand() *cobra.Command {
+func versionCommand(console *Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "version", Short: "Print version and build information",
 		Example: "  pawl version --json", Args: Positional(),
 		RunE: func(*cobra.Command, []string) error {
 			v := BuildVersion()
-			return a.Print(v, func(w io.Writer) { fmt.Fprintln(w, v) })
+			return console.Print(v, func(w io.Writer) { fmt.Fprintln(w, v) })
 		},
 	}
-	cmd.Flags().BoolVar(&a.json, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&console.json, "json", false, "print JSON")
 	return cmd
 }

@@ -20,22 +20,23 @@ import (
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
 	"github.com/pawlbroker/pawl/internal/kclient"
 	"github.com/pawlbroker/pawl/internal/kclient/franz"
-	"github.com/pawlbroker/pawl/internal/units"
 )
 
 // measureTimeout limits the wait for numbers that the user has not asked for with --wide.
 const measureTimeout = time.Second
 
 type wideFlag struct {
-	app   *App
-	given bool
+	console *Console
+	given   bool
 }
 
 func (f *wideFlag) add(cmd *cobra.Command, what string) {
 	cmd.Flags().BoolVar(&f.given, "wide", false, "show "+what+" in a pipe too, and wait up to --timeout instead of 1s")
 }
 
-func (f wideFlag) shown() bool { return f.given || f.app.json || terminal.IsTerminal(f.app.Out) }
+func (f wideFlag) shown() bool {
+	return f.given || f.console.json || terminal.IsTerminal(f.console.Out)
+}
 
 // measure calls fetch if its result is shown.
 func (f wideFlag) measure(ctx context.Context, fetch func(context.Context)) {
@@ -166,7 +167,7 @@ func (f wideFlag) measureLags(ctx context.Context, client *kgo.Client, listed ka
 		}
 	}
 	if !f.given && slices.ContainsFunc(groups, timedOut) {
-		fmt.Fprintf(f.app.Err, "warning: some lags are unknown, since a broker has not responded within %v; --wide waits longer\n", measureTimeout)
+		fmt.Fprintf(f.console.Err, "warning: some lags are unknown, since a broker has not responded within %v; --wide waits longer\n", measureTimeout)
 	}
 	return lags
 }
@@ -174,12 +175,4 @@ func (f wideFlag) measureLags(ctx context.Context, client *kgo.Client, listed ka
 func timedOut(g *kclient.Group) bool {
 	isTimeout := func(err error) bool { return errors.Is(err, context.DeadlineExceeded) }
 	return isTimeout(g.Err) || isTimeout(g.Offsets.Err) || slices.ContainsFunc(g.Positions, func(p *kclient.Position) bool { return isTimeout(p.LogErr) })
-}
-
-// withUnits gives the settings in a message their units, unless a script may be reading standard error.
-func (a *App) withUnits(message string) string {
-	if terminal.IsTerminal(a.Err) {
-		return units.InMessage(message)
-	}
-	return message
 }

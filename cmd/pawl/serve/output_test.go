@@ -15,7 +15,7 @@ func TestBrokerStartsWithBlockedLogAndFlushesItAtExit(t *testing.T) {
 	stderr, log := io.Pipe()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	cmd := Command(&cli.App{Out: out, Err: log})
+	cmd := Command(&cli.App{Console: cli.Console{Out: out, Err: log}})
 	cmd.SetArgs([]string{"--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http="})
 	go func() {
 		err := cmd.ExecuteContext(ctx)

@@ -13,7 +13,7 @@ import (
 
 func stepAfter(appliedReplicas int) *step {
 	getenv := func(string) string { return "pawl-nodes.svc.svc" } // DOMAIN, in a namespace named svc
-	return &step{release: release{Name: "pawl"}, applied: release{Replicas: appliedReplicas}, app: &cli.App{Getenv: getenv}}
+	return &step{release: release{Name: "pawl"}, applied: release{Replicas: appliedReplicas}, app: cli.New(nil, nil, nil, getenv)}
 }
 
 func TestWildcardSearchDomainAddsNoPods(t *testing.T) {
