@@ -7,7 +7,7 @@ CI_REQUESTS ?= 3000
 
 # The packages of this module whose tests start processes, or run whole simulations. make test runs only SMOKE_TESTS of them.
 PROCESS_TESTS = ./cmd/pawl ./maelstrom
-SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore drill checker/delay script migration scale measure scenario)
+SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore checker/delay script migration scale measure scenario)
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
 # The packages in which SUITE=short does less than SUITE=unit.
