@@ -36,8 +36,8 @@ HARNESS_TESTS = ^(TestNodeUnderFaults|TestClusterInVirtualTime|TestSlowNetworkIn
 GOTEST = $(GO) test -vet=off
 
 # The system tests and the benchmarks are a nested module. Its workspace, which the pattern `work` names, includes this one.
-SYSTEM_TEST = $(GO) -C workloads/internal test -vet=off
-IN_WORKSPACE = GOWORK="$(CURDIR)/workloads/internal/go.work"
+SYSTEM_TEST = $(GO) -C workloads/e2e test -vet=off
+IN_WORKSPACE = GOWORK="$(CURDIR)/workloads/e2e/go.work"
 
 # Source files are found without git, so that a source archive works too.
 SOURCES = broker cmd internal linearizability maelstrom sim storage workloads

@@ -3,10 +3,10 @@ package broker
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/broker/partition"
-	"github.com/pawlbroker/pawl/internal/clientlist"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/wire/clientlist"
 )
 
 func init() { registerHandler(handleDescribeLogDirs) }

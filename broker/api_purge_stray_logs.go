@@ -7,7 +7,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/straylogs"
+	"github.com/pawlbroker/pawl/broker/wire/straylogs"
 	"github.com/pawlbroker/pawl/storage"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/monitoring/census"
-	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/monitor"
+	"github.com/pawlbroker/pawl/broker/monitor/census"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 )
 
 const groupDetails = telemetry.WithGroups | telemetry.WithActiveGroups

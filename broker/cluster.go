@@ -4,14 +4,14 @@ import (
 	"math/rand/v2"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/fetcher"
-	"github.com/pawlbroker/pawl/broker/forward"
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/controller/quorumcontroller"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/membership"
+	"github.com/pawlbroker/pawl/broker/membership/forward"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/partition/fetcher"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -28,12 +28,12 @@ type cluster struct {
 	call   func(from componentID, to metadata.NodeID, seq uint64, r wire.Request) // wiring.Node.Call for each component
 	events clusterEvents
 
-	controller *office.Office     // nil until the node has recovered its data directories
-	membership *membership.Member // registers this broker and sends its heartbeats
-	forwarder  *forward.Table     // sends requests to the active controller
-	fetcher    *fetcher.Fetcher   // fetches the partitions that this node follows
+	controller *quorumcontroller.Office // nil until the node has recovered its data directories
+	membership *membership.Member       // registers this broker and sends its heartbeats
+	forwarder  *forward.Table           // sends requests to the active controller
+	fetcher    *fetcher.Fetcher         // fetches the partitions that this node follows
 
-	controllerOut office.Out
+	controllerOut quorumcontroller.Out
 	membershipOut membership.Out
 	forwarderOut  forward.Out
 	fetcherOut    fetcher.Out

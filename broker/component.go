@@ -6,19 +6,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/access/admission"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/coordinator/group/groupnode"
+	"github.com/pawlbroker/pawl/broker/coordinator/hosting"
+	"github.com/pawlbroker/pawl/broker/coordinator/transaction/txnnode"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/groupnode"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction/txnnode"
-	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
-	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
-	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
-	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/share/sharenode"
+	"github.com/pawlbroker/pawl/broker/partition/tier/tiernode"
+	"github.com/pawlbroker/pawl/broker/registry/schemanode"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/wire/api"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

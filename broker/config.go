@@ -10,15 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/access/secret"
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/fetcher"
-	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/access/secret"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/transaction"
+	"github.com/pawlbroker/pawl/broker/controller/quorumcontroller"
+	"github.com/pawlbroker/pawl/broker/coordinator/transaction"
 	"github.com/pawlbroker/pawl/broker/membership"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/office"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/partition/fetcher"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/job"
@@ -209,8 +209,8 @@ func (c Config) maxLevel() metadata.FeatureLevel {
 }
 
 // controllerConfig returns the configuration of the metadata log and the controller runtime.
-func (c Config) controllerConfig() office.Config {
-	cfg := office.Config{
+func (c Config) controllerConfig() quorumcontroller.Config {
+	cfg := quorumcontroller.Config{
 		Node: c.ID, Quorum: c.Quorum, Controller: controller.DefaultConfig(), SnapshotEntries: c.SnapshotEntries,
 		Controllers:  c.Controllers,
 		VoterTimeout: 5 * time.Second, PlanSliceSteps: max(c.PlanSliceSteps, 0),

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/access/delegation"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/forward"
-	"github.com/pawlbroker/pawl/broker/internal/access/delegation"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/membership/forward"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/telemetry"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // discountStall keeps a stall of the event loop, or a pause of the process, from counting as slowness of the disks or

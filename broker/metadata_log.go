@@ -6,13 +6,13 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/controller/quorumcontroller"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/office"
 	"github.com/pawlbroker/pawl/broker/quorum"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -31,7 +31,7 @@ func (c *cluster) controllerHooks() wiring.Hooks {
 func (c *cluster) flushController() bool {
 	now := c.node.Now()
 	out := c.controllerOut
-	c.controllerOut = office.Out{}
+	c.controllerOut = quorumcontroller.Out{}
 	if out.Save != nil {
 		c.meters.quorum.SaveStarted(now)
 		c.node.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})

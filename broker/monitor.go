@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/broker/internal/monitoring/monitor"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 )

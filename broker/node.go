@@ -10,7 +10,7 @@
 // metadata to the local replicas, monitoring runs the monitor, and inspector reads the state.
 //
 // Some terms recur. The image is the committed cluster metadata that the node has applied. The partition table
-// (package partition) holds the local replicas. The controller runtime (package office) runs the metadata log
+// (package partition) holds the local replicas. The controller runtime (package quorumcontroller) runs the metadata log
 // and, on its Raft leader, the controller. The lease is the period in which the controller will not fence this
 // broker. A checker is test code that inspects a node to verify invariants.
 package broker
@@ -21,20 +21,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/access/admission"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/coordinator/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
-	"github.com/pawlbroker/pawl/broker/internal/share/sharenode"
-	"github.com/pawlbroker/pawl/broker/internal/tier/tiernode"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 	"github.com/pawlbroker/pawl/broker/partition"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/share/sharenode"
+	"github.com/pawlbroker/pawl/broker/partition/tier/tiernode"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/broker/quorum/quorumrecovery"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
@@ -21,9 +21,9 @@ func (n *testNode) firstPartition(topic string) *metadata.Partition {
 	return p
 }
 
-func (n *testNode) readAsSurvivor() *survivor.Directory {
+func (n *testNode) readAsSurvivor() *quorumrecovery.Directory {
 	n.disk = n.disk.Kill()
-	d, err := survivor.Read(n.disk)
+	d, err := quorumrecovery.Read(n.disk)
 	if err != nil {
 		n.t.Fatal(err)
 	}

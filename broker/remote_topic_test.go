@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/remotelog"
-	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 func remoteTopicRequest(topic storeclaim.Topic) *kmsg.CreateTopicsRequest {

@@ -7,20 +7,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/access/admission"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/internal/access/admission"
+	"github.com/pawlbroker/pawl/broker/coordinator/hosting"
 	"github.com/pawlbroker/pawl/broker/internal/component"
-	"github.com/pawlbroker/pawl/broker/internal/coordinators/hosting"
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
-	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
-	"github.com/pawlbroker/pawl/broker/internal/registry/schemanode"
-	"github.com/pawlbroker/pawl/broker/internal/share"
 	"github.com/pawlbroker/pawl/broker/internal/wiring"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/share"
+	"github.com/pawlbroker/pawl/broker/registry/schemanode"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/wire/api"
 )
 
 // router admits each request and passes it to the component that serves it. It serves the APIs of the route api.Node

@@ -6,11 +6,11 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
 	"github.com/pawlbroker/pawl/internal/advice"
-	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/journaldir"
 )
 
 // adviseSalvage returns the error of a job. If a data directory failed to recover and could be salvaged,

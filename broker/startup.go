@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/controller/quorumcontroller"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/office"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 )
@@ -118,7 +118,7 @@ func (n *Node) restoreCluster(rec *storage.Recovered, topics []metadata.TopicID,
 	// A node with partition logs belongs to an existing cluster, and must not start a new quorum.
 	cfg.Quorum.NoBootstrap = len(topics) > 0
 	// The controller runtime runs the metadata log and, on its Raft leader, the controller.
-	runtime, err := office.New(cfg, n.env.Rand, rec.Quorum, &c.controllerOut)
+	runtime, err := quorumcontroller.New(cfg, n.env.Rand, rec.Quorum, &c.controllerOut)
 	if err != nil {
 		n.life.stop(fmt.Errorf("metadata log: %w", err))
 		return

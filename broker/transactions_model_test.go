@@ -14,7 +14,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/internal/testutil/statetest"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

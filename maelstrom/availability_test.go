@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pawlbroker/pawl/maelstrom/checker"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/checker"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // fiveNodes is a cluster whose partitions the test chooses.

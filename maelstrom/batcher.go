@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // peerBatch is the body of a Maelstrom message between nodes.

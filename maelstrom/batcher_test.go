@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 func TestBatcher(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/host"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/server/host"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

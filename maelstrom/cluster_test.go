@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
-	"github.com/pawlbroker/pawl/maelstrom/checker"
-	"github.com/pawlbroker/pawl/maelstrom/harness"
+	"github.com/pawlbroker/pawl/maelstrom/internal/checker"
+	"github.com/pawlbroker/pawl/maelstrom/internal/harness"
 )
 
 // inProcessRun runs nodes in this process in virtual time, so a slow machine causes no

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/pawlbroker/pawl/maelstrom/checker"
-	"github.com/pawlbroker/pawl/maelstrom/harness"
+	"github.com/pawlbroker/pawl/maelstrom/internal/checker"
+	"github.com/pawlbroker/pawl/maelstrom/internal/harness"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"

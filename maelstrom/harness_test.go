@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
-	"github.com/pawlbroker/pawl/maelstrom/checker"
-	"github.com/pawlbroker/pawl/maelstrom/harness"
+	"github.com/pawlbroker/pawl/maelstrom/internal/checker"
+	"github.com/pawlbroker/pawl/maelstrom/internal/harness"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/maelstrom/protocol"
+	"github.com/pawlbroker/pawl/maelstrom/internal/protocol"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

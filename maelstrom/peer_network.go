@@ -11,9 +11,9 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/broker/wire/transport"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // This file connects the nodes of a cluster under Maelstrom, where there are no sockets. Package mesh builds
@@ -41,7 +41,7 @@ const (
 	dialDelay = 300 * time.Millisecond
 )
 
-// peerNetwork holds a node's connections to other nodes. It takes the place of broker/peer and broker/tcp.
+// peerNetwork holds a node's connections to other nodes. It takes the place of broker/server/internal/peer and broker/server/tcp.
 //
 // mu guards all connection state. Nothing blocks while holding it: outgoing messages and events for the
 // broker are only queued, and writeResponses releases it before it reads files.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/broker/wire/transport"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // peerLink is an outbound inter-broker link. Its transport.Link is the state machine that

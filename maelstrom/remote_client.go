@@ -9,7 +9,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // maxFrameBytes is the largest response from another node, in bytes.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 )
 
 // A Kafka client connects to every broker, but a Maelstrom client only to one node. To keep a partial

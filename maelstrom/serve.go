@@ -22,8 +22,8 @@ import (
 
 	jepsen "github.com/jepsen-io/maelstrom/demo/go"
 
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
-	"github.com/pawlbroker/pawl/maelstrom/protocol"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
+	"github.com/pawlbroker/pawl/maelstrom/internal/protocol"
 )
 
 // This file is the node's main loop. Maelstrom's Go library normally reads the input and calls a handler for

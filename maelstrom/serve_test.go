@@ -14,7 +14,7 @@ import (
 
 	jepsen "github.com/jepsen-io/maelstrom/demo/go"
 
-	"github.com/pawlbroker/pawl/maelstrom/protocol"
+	"github.com/pawlbroker/pawl/maelstrom/internal/protocol"
 )
 
 // withNode runs node n0 in virtual time. The test gets its input and its output lines to

@@ -6,9 +6,9 @@ import (
 	"math"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/maelstrom/mesh"
+	"github.com/pawlbroker/pawl/broker/wire/transport"
+	"github.com/pawlbroker/pawl/maelstrom/internal/mesh"
 	"github.com/pawlbroker/pawl/storage"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/broker/monitor/recording"
 	"github.com/pawlbroker/pawl/sim/internal/client/tenant"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/plan"

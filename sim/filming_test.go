@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
 func TestTheFilmDoesNotChangeTheRun(t *testing.T) {
 	for seed := range uint64(8) {
 		cfg := drawn(t, seed, small)
-		var f film.Film
+		var f timeline.Film
 		filmed, err := sim.Run(plan.Of(seed, cfg), sim.Options{Film: &f})
 		if err != nil {
 			t.Fatal(err)

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/internal/cleaner"
 	"github.com/pawlbroker/pawl/storage/record"
 )

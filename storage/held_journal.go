@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"maps"
 
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 )
 
 // heldJournal is the journal that is kept for the logs that an I/O error prevented recovery from reading. Only the last

@@ -5,7 +5,7 @@ package storage
 import (
 	"fmt"
 
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

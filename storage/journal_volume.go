@@ -12,9 +12,9 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
+	"github.com/pawlbroker/pawl/storage/journaldir"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

@@ -1,6 +1,6 @@
 package storage
 
-import "github.com/pawlbroker/pawl/storage/assert"
+import "github.com/pawlbroker/pawl/internal/assert"
 
 // An obsoleteFile belongs to no log any more. Replay may still read its extents, so it waits for the next checkpoint.
 type obsoleteFile struct {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/pawlbroker/pawl/storage/assert"
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/internal/assert"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

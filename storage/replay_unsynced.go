@@ -7,7 +7,7 @@ package storage
 import (
 	"maps"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/checkpoint"
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )

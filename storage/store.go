@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/pawlbroker/pawl/storage/checkpoint"
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -9,7 +9,7 @@ import (
 	"hash/crc32"
 	"sync"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"github.com/pawlbroker/pawl/storage/journal"
+	"github.com/pawlbroker/pawl/storage/internal/journal"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

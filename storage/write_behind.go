@@ -1,6 +1,6 @@
 package storage
 
-import "github.com/pawlbroker/pawl/storage/assert"
+import "github.com/pawlbroker/pawl/internal/assert"
 
 // A writeBehind sends journaled appends from their segments to the device soon after they arrive. Otherwise they pile
 // up in the page cache until a checkpoint or the kernel writes them all, and commits wait behind that. It makes nothing

@@ -24,7 +24,7 @@ bench.quorum.flags = --pawl-set pawl.commit=quorum --baseline bin/pawl --disk=fa
 	--rows 'steady-r3,stall-r3,kill-*,bulk-r3'
 bench.quorum = $(bench.table)
 
-WITH_VOLUME = workloads/internal/bench/cloud/with-volume
+WITH_VOLUME = workloads/e2e/bench/cloud/with-volume
 ## SUITE=cloud: fixed rates and sustained throughput on a modelled cloud volume; Linux and root (KAFKA=1; JOURNAL=1 adds a volume for pawl's journal; BENCH holds flags)
 bench.cloud.needs = bin/bench $(if $(KAFKA),bin/kafka)
 bench.cloud = $(WITH_VOLUME) 4096 bin/data-volume $(if $(JOURNAL),$(WITH_VOLUME) 2048 bin/journal-volume) \
@@ -40,7 +40,7 @@ endef
 ## SUITE=neighbours: a bystander's waits beside much state and bursts of work (KAFKA=1 compares one node of each); Linux only; NEIGHBOURS holds flags
 bench.neighbours.needs = build $(if $(KAFKA),bin/kafka)
 define bench.neighbours
-$(GO) -C workloads/internal build -o ../../bin/neighbours ./bench/neighbours
+$(GO) -C workloads/e2e build -o ../../bin/neighbours ./bench/neighbours
 bin/neighbours $(if $(KAFKA),--kafka 'bin/kafka/*') $(NEIGHBOURS)
 endef
 
@@ -71,18 +71,18 @@ endef
 PUBLISHED_RESULTS = $(wildcard $(CURDIR)/docs/reference/results/*.jsonl)
 ## SUITE=publish: write the manual's results page, sizing table and plot from docs/reference/results
 define results.publish
-$(GO) -C workloads/internal run ./bench publish $(CURDIR)/docs $(PUBLISHED_RESULTS)
-$(GO) -C workloads/internal/bench/plot run . -published -throughput -o $(CURDIR)/docs/images/throughput.svg $(PUBLISHED_RESULTS)
+$(GO) -C workloads/e2e run ./bench publish $(CURDIR)/docs $(PUBLISHED_RESULTS)
+$(GO) -C workloads/e2e/bench/plot run . -published -throughput -o $(CURDIR)/docs/images/throughput.svg $(PUBLISHED_RESULTS)
 endef
 
 ## SUITE=plot: draw the last make bench KAFKA=1 into bin/latency.svg and bin/throughput.svg
 define results.plot
-$(GO) -C workloads/internal/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
-$(GO) -C workloads/internal/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
+$(GO) -C workloads/e2e/bench/plot run . -o $(CURDIR)/bin/latency.svg $(CURDIR)/bin/bench.jsonl
+$(GO) -C workloads/e2e/bench/plot run . -throughput -o $(CURDIR)/bin/throughput.svg $(CURDIR)/bin/bench.jsonl
 endef
 
 bin/bench: build
-	$(GO) -C workloads/internal build -o ../../$@ ./bench
+	$(GO) -C workloads/e2e build -o ../../$@ ./bench
 
 ifdef BASELINE
 .PHONY: bin/pawl-$(BASELINE)

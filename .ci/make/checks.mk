@@ -18,8 +18,8 @@ check.all = $(check.staticcheck)
 ## SUITE=staticcheck: Staticcheck alone, which takes minutes the first time
 check.staticcheck = @$(call again,GOGC=300 $(IN_WORKSPACE) $(GO) tool staticcheck -tags $(TAGS) work)
 
-check-module.plot = $(call check-module,workloads/internal/bench/plot)
-check-module.packaging = $(call check-module,workloads/internal/systemtest/packaging,-tags "helm qemu")
+check-module.plot = $(call check-module,workloads/e2e/bench/plot)
+check-module.packaging = $(call check-module,workloads/e2e/systemtest/packaging,-tags "helm qemu")
 MODULES = plot packaging
 ## SUITE=modules: vet and staticcheck for the modules outside the workspace (MODULES="plot packaging")
 check.modules = @$(foreach module,$(MODULES),$(or $(check-module.$(module)),$(error no module is named $(module)));)
@@ -32,8 +32,8 @@ endef
 
 ## SUITE=console: ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
 define check.console
-@$(call again,cd broker/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
-@$(call again,cd sim/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
+@$(call again,cd broker/server/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
+@$(call again,cd sim/internal/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 endef
 
 # The packages of docs/reference/go-packages.md.

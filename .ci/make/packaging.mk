@@ -1,14 +1,14 @@
 ##@ Packages, containers and Kubernetes
 
 test-packaging: ## test the archives and make install (Linux; needs zip and unzip)
-	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -count=1 -v -timeout 30m)
+	@$(call again,$(GO) -C workloads/e2e/systemtest/packaging test -count=1 -v -timeout 30m)
 
 IN_PODMAN = -count=1 -v -exec "env PAWL=$(abspath $(or $(PAWL),bin/pawl)) $(1) $(CURDIR)/.ci/with-podman"
 
 test-containers-short: tools/podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
 	$(SYSTEM_TEST) $(call IN_PODMAN) -timeout 30m -tags containers ./systemtest/containers -short $(CONTAINERS)
 
-CONTAINER_DATA = workloads/internal/systemtest/containers/testdata
+CONTAINER_DATA = workloads/e2e/systemtest/containers/testdata
 CONTAINER_TOOLS = bin/outages bin/debian-systemd.tar bin/testcontainers-go bin/testcontainers-java bin/pawl.deb $(COMPOSE)
 
 test-containers: tools/podman $(if $(PAWL),,bin/pawl) $(CONTAINER_TOOLS) ## the images, Compose, Testcontainers and the Debian unit under Podman; needs Debian and root (PAWL=binary; CONTAINERS holds test flags)
@@ -21,7 +21,7 @@ bin/pawl.deb: deploy/dist.sh $(wildcard deploy/debian/*)
 	GO=$(GO) VERSION=1.2.3 deploy/dist.sh $@.partial linux/$$($(GO) env GOARCH)
 	mv $@.partial/*.deb $@ && rm -r $@.partial
 
-HELM_TEST = $(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
+HELM_TEST = $(GO) -C workloads/e2e/systemtest/packaging test -vet=off -count=1 -timeout 30m -tags helm -helm $(abspath $(HELM))
 
 test-helm: $(HELM) ## lint and render the Helm chart (needs the git history; installs Helm unless HELM names it)
 	@$(call again,$(HELM_TEST) $(call suite,all))
@@ -47,4 +47,4 @@ kubernetes-shell: tools/kubernetes $(HELM) ## open a shell in such a Kubernetes,
 test-arm64: bin/pawlsim ## run the arm64 broker and simulator under emulation (Linux; needs qemu-user)
 	@command -v qemu-aarch64 >/dev/null || { echo "install qemu-user" >&2; exit 1; }
 	CGO_ENABLED=0 GOARCH=arm64 $(GO) build -o bin/arm64/ ./cmd/pawl ./cmd/pawlsim
-	@$(call again,$(GO) -C workloads/internal/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)
+	@$(call again,$(GO) -C workloads/e2e/systemtest/packaging test -vet=off -count=1 -v -timeout 30m -tags qemu -run ^TestArm64)

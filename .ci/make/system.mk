@@ -14,7 +14,7 @@ interop.clients = @$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 3h -tags int
 interop.serializers = @$(call again,$(SYSTEM_TEST) -count=1 -v -timeout 30m -tags interop -run ^TestSerializerRoundTrips$$ ./systemtest/interop -schemas.seed $(SEED))
 
 ## SUITE=avro: compare Avro's compatibility verdicts for 10,000 generated pairs with Apache Avro's (needs a JDK and Maven; SEED=1)
-interop.avro = @$(call again,$(GOTEST) -count=1 -v -tags interop ./internal/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
+interop.avro = @$(call again,$(GOTEST) -count=1 -v -tags interop ./broker/registry/schema/avro/internal/oracle -args -pairs 10000 -seed $(SEED))
 
 ## SUITE=s3: tiered topics and backups on SeaweedFS, which this installs with micromamba unless WEED names it (needs a JDK and Maven; S3="-budget-mib 32 -budgets 20")
 interop.s3.needs = $(WEED) bin/kafka
@@ -40,13 +40,13 @@ test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --cont
 		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" PLUGIN="$(CURDIR)/workloads/pytest-pawl" $(EXAMPLES)
 
 chaos-family: bin/pawl $(if $(BASELINE),bin/pawl-$(BASELINE)) ## pawl chaos on a family of buggy and correct relays, side by side (SEED=1 selects the round; BASELINE=commit tests that build)
-	$(GO) -C workloads/internal build -o ../../bin/chaosfamily ./chaosfamily
+	$(GO) -C workloads/e2e build -o ../../bin/chaosfamily ./chaosfamily
 	bin/chaosfamily --pawl bin/pawl$(BASELINE:%=-%) --round $(SEED)
 
 conformance: ## compare responses with Apache Kafka's, with and without an authorizer, and on three nodes (needs a JDK and Maven; CONFIGS=secured,default,three-nodes, REQUESTS=100000 in each, SEED=1; CONFORMANCE holds test flags)
-	@$(call again,$(GO) -C workloads/internal/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
+	@$(call again,$(GO) -C workloads/e2e/systemtest/interop test -vet=off -count=1 -v -timeout 2h -tags interop -run ^TestConformance$$ -conformance.config=$(CONFIGS) -conformance.requests $(REQUESTS) -conformance.seed $(SEED) $(CONFORMANCE))
 
-KAFKA_TESTS = workloads/internal/systemtest/kafkatests
+KAFKA_TESTS = workloads/e2e/systemtest/kafkatests
 SHORT_JVM = -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 
 # The release check keeps the results in STEPS_DIR, so that it never resumes from those of another commit.
@@ -101,7 +101,7 @@ outages.distance = $(outages.hosts) -run 'Distance|SharedLink' -parallel 1
 outages.sample.needs = bin/outages
 outages.sample = $(outages.hosts) -run 'Outage|Comparison|PowerCuts/ext4,isr' -cuts 2 -faults silent,full-xfs -commit isr -set manual -hold 10s -must-resume
 
-LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/internal/systemtest/outages/loopback_*_test.go | paste -sd '|' -)
+LOOPBACK_TESTS = $(shell sed -nE 's/^func (Test[A-Za-z]*).*/\1/p' workloads/e2e/systemtest/outages/loopback_*_test.go | paste -sd '|' -)
 ## SUITE=loopback: the tests that need no root: slow links, SIGSTOP, no quorum and busy cores (OUTAGES="-rtt 600ms -rounds 5 -busy 10m -burners 4")
 outages.loopback = $(SYSTEM_TEST) -count=1 -v -timeout 0 -tags outages ./systemtest/outages -run "$(LOOPBACK_TESTS)" -pawl $(abspath $(or $(PAWL),bin/pawl))
 

@@ -75,7 +75,7 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 # The first list of steps mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) "test SUITE=slow" "test SUITE=processes" "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
-		"race SUITE=hosts RACE=./broker/host/..." test-examples "test-chaos EXAMPLES=lint" \
+		"race SUITE=hosts RACE=./broker/server/host/..." test-examples "test-chaos EXAMPLES=lint" \
 		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" "kafka-tests SUITE=sample" test-kerberos monitoring "outages SUITE=sample" test-containers-short \
 		--background "sim SUITE=twice" test-incidents test-sequences test-known-issues test-power-cuts "test SUITE=sim" "zoo SUITE=harm" \
 		"check SUITE=staticcheck" "check SUITE=modules" "check SUITE=api"
@@ -93,7 +93,7 @@ test-examples: ## vet and run the examples of pawltest, which are a module of th
 race: ## all tests with the race detector and the expensive assertions
 	$(call suite,all)
 
-race.all = @$(call again,CGO_ENABLED=1 $(GO) -C workloads/internal test -race work)
+race.all = @$(call again,CGO_ENABLED=1 $(GO) -C workloads/e2e test -race work)
 
 ## SUITE=hosts: the packages of pawl that may use goroutines or are not simulated, with fewer generated cases (needs a C compiler; RACE names other packages)
 race.hosts = @$(call again,packages="$(or $(RACE),$$($(GO) run ./cmd/pawlvet/internal/racelist))" && CGO_ENABLED=1 $(GOTEST) -race -short -timeout 30m $$packages)

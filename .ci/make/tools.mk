@@ -35,7 +35,7 @@ else
 	GOBIN=$(CURDIR)/$(@D) $(GO) install helm.sh/helm/v3/cmd/helm@v3.19.0
 endif
 
-HELM_LIBRARY = workloads/internal/systemtest/packaging/testdata/helmlibrary
+HELM_LIBRARY = workloads/e2e/systemtest/packaging/testdata/helmlibrary
 bin/helmlibrary: $(wildcard $(HELM_LIBRARY)/*)
 	GOWORK=off $(GO) -C $(HELM_LIBRARY) build -o $(CURDIR)/$@
 
@@ -58,7 +58,7 @@ bin/prometheus-types:
 bin/pawl-0.8.0:
 	.ci/with-release 31a61a7a '$(GO) -C "$$RELEASE_SOURCE" build -o $(CURDIR)/$@ ./cmd/pawl'
 
-bin/kafka: workloads/internal/systemtest/interop/testdata/kafka/pom.xml
+bin/kafka: workloads/e2e/systemtest/interop/testdata/kafka/pom.xml
 bin/kafka-tests/jars: $(KAFKA_TESTS)/pom.xml
 bin/kafka bin/kafka-tests/jars bin/testcontainers-java:
 	rm -rf $@ $@.partial
@@ -72,7 +72,7 @@ bin/kafka-tests/classes: $(wildcard $(KAFKA_TESTS)/*/*.java) bin/kafka-tests/jar
 	java $(SHORT_JVM) -cp '$@.partial:$(@D)/jars/*' adapter.Patcher $@.partial
 	mv $@.partial $@
 
-OUTAGE_CLIENTS = workloads/internal/systemtest/outages/testdata
+OUTAGE_CLIENTS = workloads/e2e/systemtest/outages/testdata
 bin/outages: $(OUTAGE_CLIENTS)/Clients.java $(OUTAGE_CLIENTS)/requirements.txt | bin/kafka
 	rm -rf $@ $@.partial
 	javac -proc:none -cp 'bin/kafka/*' -d $@.partial/classes $<

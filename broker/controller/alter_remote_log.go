@@ -4,10 +4,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/epochgap"
+	"github.com/pawlbroker/pawl/broker/controller/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 // AlterRemoteLog

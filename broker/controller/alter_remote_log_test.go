@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/remotelog"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

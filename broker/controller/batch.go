@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // batch collects the records of a request that changes many partitions independently. A plain draft

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/controller/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"

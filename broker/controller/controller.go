@@ -47,11 +47,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/controller/candidate"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

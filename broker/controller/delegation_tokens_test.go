@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/internal/access/delegation"
+	"github.com/pawlbroker/pawl/broker/access/delegation"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 

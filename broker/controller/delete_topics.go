@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
+	"github.com/pawlbroker/pawl/broker/registry/registrywire"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/advice"
-	"github.com/pawlbroker/pawl/internal/impact"
-	"github.com/pawlbroker/pawl/internal/registry/registrywire"
 )
 
 // DeleteTopics

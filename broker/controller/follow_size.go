@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/balance"
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/controller/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 // followsSize reports whether a new topic follows the cluster's size. A restore or a link can ask for that although it

@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/wire/api"
 )
 
 var (

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 func TestNewLinkEpochDoesNotRepeatTheCredentials(t *testing.T) {

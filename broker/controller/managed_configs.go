@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
 )
 
 var ownConfigs = []string{

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/balance"
+	"github.com/pawlbroker/pawl/broker/controller/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/impact"
 )
 
 // describePlan builds the response to a rebalance request: the planned replica moves that are

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // AdvancePlan starts planned moves as reassignments and retires the finished ones. A planned move is a

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"math"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/balance"
+	"github.com/pawlbroker/pawl/broker/controller/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // maxPlanRestarts is how often a plan begins again because its input has changed. After

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/balance"
+	"github.com/pawlbroker/pawl/broker/controller/balance"
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/internal/storeclaim"
 )
 
 // withRemoteTopic changes the records that create a topic, an AddTopic and its Partitions, so that the topic has the

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // The bounds of the time for which a restored topic's retention waits. Within them it is the topic's retention.ms.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // A controller that starts at a new address may be part of a copy of a cluster, whose original still

@@ -3,7 +3,7 @@ package controller
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // RunTimers runs the active controller's timers: it fences expired brokers, completes

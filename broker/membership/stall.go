@@ -3,7 +3,7 @@ package membership
 import (
 	"log/slog"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // DiskStalled sets whether the node's disk has stopped completing writes, and reports whether heartbeats

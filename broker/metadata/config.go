@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/setting"
+	"github.com/pawlbroker/pawl/broker/metadata/setting"
 )
 
 // ConfigType is the type of a setting's value, numbered as in DescribeConfigs.

@@ -5,7 +5,7 @@ package metadata
 import (
 	"errors"
 
-	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 )
 
 func checkAlertRules(value string) error {

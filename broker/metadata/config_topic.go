@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/setting"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/broker/metadata/setting"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/setting"
+	"github.com/pawlbroker/pawl/broker/metadata/setting"
 )
 
 // omissions lists what the row of a topic setting lacks, or contradicts.

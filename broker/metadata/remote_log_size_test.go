@@ -3,7 +3,7 @@ package metadata
 import (
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 )
 
 func TestRemoteLogSizeLeavesOutTheExpiredPartOfAManifest(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

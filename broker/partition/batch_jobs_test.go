@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/registry/schema/formats"
+	"github.com/pawlbroker/pawl/broker/registry/schema/formats"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"

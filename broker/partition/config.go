@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/partition/internal/session"
 )
 
 // Config configures a Table.

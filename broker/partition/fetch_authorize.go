@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/partition/internal/session"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

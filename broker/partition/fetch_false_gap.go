@@ -10,10 +10,10 @@ package partition
 import (
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/replica"
-	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/partition/internal/session"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // minStoreWait replaces a shorter max wait, except 0, while such a fetch waits for the object store, so that a healthy

@@ -9,7 +9,7 @@ package partition
 //     has transaction markers, which that client can read. So its version of the request never gets a mirror's final gap.
 
 import (
-	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/partition/internal/session"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -3,8 +3,8 @@ package partition
 import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/replica"
-	"github.com/pawlbroker/pawl/broker/session"
+	"github.com/pawlbroker/pawl/broker/partition/internal/session"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

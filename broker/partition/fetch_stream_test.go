@@ -8,10 +8,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
-	"github.com/pawlbroker/pawl/broker/fetcher"
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/fetcher"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage/record"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/producer"
+	"github.com/pawlbroker/pawl/broker/partition/producer"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -3,10 +3,10 @@ package partition
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/internal/control/candidate"
+	"github.com/pawlbroker/pawl/broker/controller/candidate"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/producer"
-	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/broker/partition/producer"
+	"github.com/pawlbroker/pawl/internal/testutil/statetest"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
 )

@@ -3,8 +3,8 @@ package partition
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/internal/protocol/api"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/wire/api"
 )
 
 // handlers has the APIs with the route api.Partition. Any file may register one.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/monitor/grouplag"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/internal/grouplag"
 )
 
 // SetLastPositions gives ListOffsets the positions that the consumer-lag alert assumes where a fetch offset is unknown.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
 )
 
 var errMirrored = fmt.Errorf("%w: the topic is a read-only mirror until pawl link promote or pawl link failover", metadata.ErrPolicyViolation)

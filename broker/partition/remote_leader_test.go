@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/remotelog"
-	"github.com/pawlbroker/pawl/internal/statetest"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
+	"github.com/pawlbroker/pawl/internal/testutil/statetest"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"

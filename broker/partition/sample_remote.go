@@ -3,9 +3,9 @@ package partition
 import (
 	"errors"
 
-	"github.com/pawlbroker/pawl/broker/internal/tier"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/partition/tier"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

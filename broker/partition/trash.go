@@ -4,7 +4,7 @@ package partition
 
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/internal/control/trash"
+	"github.com/pawlbroker/pawl/broker/controller/trash"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/storage"

@@ -4,7 +4,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // In etcd's raft a membership change takes effect when it is applied, and a follower learns

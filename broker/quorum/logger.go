@@ -3,7 +3,7 @@ package quorum
 import (
 	"fmt"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // logger implements raft.Logger. Fatal errors and panics become failed assertions.

@@ -1,6 +1,6 @@
 package quorum
 
-import "github.com/pawlbroker/pawl/storage/assert"
+import "github.com/pawlbroker/pawl/internal/assert"
 
 // proposals matches this process's proposals with their outcomes. The proposals of a term
 // commit in order, and none commits after an entry of a later term.

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/pawlbroker/pawl/broker/internal/access/secret"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/broker/access/secret"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // A large snapshot travels in chunks, so that it neither exceeds the frame limit

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // witnessSchedules each strain one condition of the argument in DESIGN.md. L is the first leader, F and A are the other

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // A witnessWorld keeps changing which node is away. Reports of dead processes are often false.

@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // writer decides what the quorum writes to its journal. Each write is a Save: a list of records that are appended to

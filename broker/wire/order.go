@@ -1,6 +1,6 @@
 package wire
 
-import "github.com/pawlbroker/pawl/storage/assert"
+import "github.com/pawlbroker/pawl/internal/assert"
 
 // Order releases the responses of one connection in request order. T is the host's data
 // for each pending request. The zero value is ready to use.

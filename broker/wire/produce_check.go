@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )

@@ -3,7 +3,7 @@ package wire
 import (
 	"fmt"
 
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )

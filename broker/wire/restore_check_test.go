@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -4,7 +4,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // A follower's incremental Fetch may grant a stream. The leader then responds to it repeatedly, and continues each
 // partition after the records that it has sent. Every response but the last is partial.
-// broker/replica/PROTOCOL.md has the rules.
+// broker/partition/replica/PROTOCOL.md has the rules.
 const (
 	tagStreamLimit = FirstTag + 200 // of a request
 	tagStreamEager = FirstTag + 201 // of a request; it has no value, like the following

@@ -3,7 +3,7 @@
 //
 // Messages are kmsg's types, except for FetchResponse, which refers to file regions so
 // that they can be sent without copying. errors.go maps Go errors to Kafka's error
-// codes. The supported versions come from the table in broker/internal/protocol/api.
+// codes. The supported versions come from the table in broker/wire/api.
 package wire
 
 import (

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/pawlbroker/pawl/broker/security/securitytest"
+	"github.com/pawlbroker/pawl/broker/server/security/securitytest"
 )
 
 // startBitnami runs a node of pawl's image with an environment for Bitnami's.

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/security/securitytest"
+	"github.com/pawlbroker/pawl/broker/server/security/securitytest"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 

@@ -10,9 +10,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/commands"
-	_ "github.com/pawlbroker/pawl/internal/objstore/azure" // here, so that no other program links Azure's SDK
+	_ "github.com/pawlbroker/pawl/internal/objstore/backend/azure" // here, so that no other program links Azure's SDK
 )
 
 func main() {

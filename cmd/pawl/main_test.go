@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/ports"
+	"github.com/pawlbroker/pawl/internal/sys/ports"
 )
 
 // asPawl is an environment variable that makes the test's program pawl itself, so

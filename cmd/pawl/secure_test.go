@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/security"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/properties"
+	"github.com/pawlbroker/pawl/broker/server/config/properties"
+	"github.com/pawlbroker/pawl/broker/server/security"
 )
 
 // credentials returns the admin's client options, or nil without --secure.

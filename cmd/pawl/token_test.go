@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/broker/monitor/recording"
 	"github.com/pawlbroker/pawl/storage/codec"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/tools/go/packages"
 
-	"github.com/pawlbroker/pawl/cmd/pawlvet/determinism"
-	"github.com/pawlbroker/pawl/cmd/pawlvet/layers"
-	"github.com/pawlbroker/pawl/cmd/pawlvet/size"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/determinism"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/layers"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/size"
 )
 
 const usage = `usage: pawlvet [packages]

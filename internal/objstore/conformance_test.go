@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
-	_ "github.com/pawlbroker/pawl/internal/objstore/azure"
 	"github.com/pawlbroker/pawl/internal/objstore/backend"
+	_ "github.com/pawlbroker/pawl/internal/objstore/backend/azure"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 )
 

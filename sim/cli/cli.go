@@ -7,7 +7,7 @@
 //   - A checker verifies a property of a run, and a failed check is a violation. A check is a promise to clients and
 //     operators, or part of pawl's design.
 //   - A mutant is a small change that puts a bug into the broker, to test the checkers. It is killed if a run
-//     detects the bug. The zoo (sim/zoo) holds mutants that are kept as patches; pawlsim mutate generates others.
+//     detects the bug. The zoo (sim/mutants) holds mutants that are kept as patches; pawlsim mutate generates others.
 //   - A known issue is an open fault. Its file is a scenario or a plan, with the verdict that its run must have.
 //   - The baseline configuration is a fixed one that replaces the drawn one in measurements (pawlsim compare).
 package cli
@@ -21,7 +21,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/internal/samefile"
+	"github.com/pawlbroker/pawl/internal/sys/samefile"
 )
 
 var (

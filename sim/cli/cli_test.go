@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 	"github.com/pawlbroker/pawl/sim/cli"
 )
 

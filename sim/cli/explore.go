@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/explore"
 	"github.com/pawlbroker/pawl/sim/internal/statetable"
-	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 type exploreFlags struct {

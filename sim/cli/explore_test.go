@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/sim/internal/explore"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 func TestExploreStatus(t *testing.T) {
@@ -41,12 +41,12 @@ func TestExploreFindsTheLossInAnUncleanElection(t *testing.T) {
 
 func TestExploreListNamesMutants(t *testing.T) {
 	reasons, err := loadExploreList("../..")
-	mutants, loadErr := zoo.Load("../zoo")
+	list, loadErr := mutants.Load("../mutants")
 	if err != nil || loadErr != nil {
 		t.Fatal(err, loadErr)
 	}
 	for id := range reasons {
-		if !slices.ContainsFunc(mutants, func(m zoo.Mutant) bool { return m.ID == id }) {
+		if !slices.ContainsFunc(list, func(m mutants.Mutant) bool { return m.ID == id }) {
 			t.Errorf("explore.txt lists %s, which is not in the zoo", id)
 		}
 	}

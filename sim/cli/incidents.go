@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/internal/advice"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
 	"github.com/pawlbroker/pawl/sim/internal/extspec"
+	pages "github.com/pawlbroker/pawl/sim/internal/report"
 	"github.com/pawlbroker/pawl/sim/plan"
-	pages "github.com/pawlbroker/pawl/sim/report"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 

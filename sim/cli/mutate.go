@@ -22,8 +22,8 @@ import (
 
 	"github.com/pawlbroker/pawl/sim/cli/internal/change"
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
-	"github.com/pawlbroker/pawl/sim/mutate"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/cli/internal/mutate"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // This file implements pawlsim mutate, which measures how many small bugs the simulator detects.
@@ -64,7 +64,7 @@ func mutateCommand() *cobra.Command {
 		Long: "Generate small changes to the broker and list those that no seed, power cut or test of\n" +
 			"their package detects. Requires the source tree and the Go toolchain. The results of\n" +
 			"simulations are cached, so an interrupted run resumes if the code has not changed.",
-		Example: "  pawlsim mutate --since HEAD~3\n  pawlsim mutate --time 10m --packages broker/replica,broker/producer",
+		Example: "  pawlsim mutate --since HEAD~3\n  pawlsim mutate --time 10m --packages broker/partition/replica,broker/partition/producer",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return m.run(cmd.OutOrStdout(), cmd.ErrOrStderr()) },
 	}
@@ -329,7 +329,7 @@ func (r *mutationRun) record(p *probe) {
 
 // outcome returns what a probe's result shows about its mutant.
 func (p *probe) outcome() mutantOutcome {
-	byChecker := p.Check != "" && !zoo.IsInternalCheck(p.Check)
+	byChecker := p.Check != "" && !mutants.IsInternalCheck(p.Check)
 	switch {
 	case p.Check == overLimitCheck:
 		return unfinished

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/mutate"
-	"github.com/pawlbroker/pawl/sim/mutate/lever"
+	"github.com/pawlbroker/pawl/sim/cli/internal/mutate"
+	"github.com/pawlbroker/pawl/sim/mutants/mutantswitch"
 )
 
 // packageTests is the test binary of one package, with all its mutants.
@@ -66,7 +66,7 @@ func (p *packageTests) addBaseline(name string) error {
 		return err
 	}
 	start := time.Now()
-	result, err := p.run(name, baselineLimitMS*time.Millisecond, lever.MutantVariable+"=0", lever.ReachedVariable+"="+reachedFile)
+	result, err := p.run(name, baselineLimitMS*time.Millisecond, mutantswitch.MutantVariable+"=0", mutantswitch.ReachedVariable+"="+reachedFile)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (p *packageTests) try(m *mutantState, limit int) error {
 		return cmp.Or(cmp.Compare(breadth(b), breadth(a)), cmp.Compare(len(a.reached), len(b.reached)))
 	})
 	for _, test := range tests[:min(limit, len(tests))] {
-		result, err := p.run(test.name, 10*time.Second+5*test.took, fmt.Sprintf("%s=%d", lever.MutantVariable, m.number))
+		result, err := p.run(test.name, 10*time.Second+5*test.took, fmt.Sprintf("%s=%d", mutantswitch.MutantVariable, m.number))
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (p *packageTests) run(name string, limit time.Duration, env ...string) (mut
 		return unfinished, nil
 	case !errors.As(err, &exit):
 		return notTried, err
-	case !exit.Exited() || exit.ExitCode() == lever.OverLimitStatus:
+	case !exit.Exited() || exit.ExitCode() == mutantswitch.OverLimitStatus:
 		return unfinished, nil
 	}
 	return killedByTest, nil

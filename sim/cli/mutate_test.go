@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/mutate"
-	"github.com/pawlbroker/pawl/sim/mutate/lever"
+	"github.com/pawlbroker/pawl/sim/cli/internal/mutate"
+	"github.com/pawlbroker/pawl/sim/mutants/mutantswitch"
 )
 
 func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
@@ -98,7 +98,7 @@ func TestMutateRejectsWrongFlags(t *testing.T) {
 }
 
 func TestPackageTestsDecideTheSurvivorsOfSimulations(t *testing.T) {
-	const pkg = "sim/mutate/testdata/tested"
+	const pkg = "sim/cli/internal/mutate/testdata/tested"
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -119,13 +119,13 @@ func TestPackageTestsDecideTheSurvivorsOfSimulations(t *testing.T) {
 		t.Errorf("failing without a mutant: %v", tests.failing)
 	}
 	// The tests count for a package that encloses the mutant's too.
-	r := mutationRun{tests: map[string]func() (*packageTests, error){"sim/mutate": func() (*packageTests, error) { return tests, nil }}}
+	r := mutationRun{tests: map[string]func() (*packageTests, error){"sim/cli/internal/mutate": func() (*packageTests, error) { return tests, nil }}}
 	r.maxTests = 1
 	want := map[string]mutantOutcome{"checked": killedByTest, "unchecked": survived, "unused": unreached}
 	for i, mutant := range source.Mutants {
 		if mutant.Func == "wait" {
 			// The mutant blocks forever, so any limit gives the same result.
-			got, err := tests.run("TestWait", 100*time.Millisecond, fmt.Sprintf("%s=%d", lever.MutantVariable, i+1))
+			got, err := tests.run("TestWait", 100*time.Millisecond, fmt.Sprintf("%s=%d", mutantswitch.MutantVariable, i+1))
 			if err != nil || got != unfinished {
 				t.Errorf("%s: got outcome %d and error %v", mutant.Key(), got, err)
 			}

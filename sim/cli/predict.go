@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 	"github.com/pawlbroker/pawl/sim/cli/internal/loadshape"
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 
-// This file implements pawlsim predict, which measures how well the broker's predictors (broker/predict) warn
+// This file implements pawlsim predict, which measures how well the broker's predictors (broker/monitor/predict) warn
 // of gradual failures.
 //
 // A scenario, drawn from a seed, is some days of load on a cluster with at most one such failure. Running it

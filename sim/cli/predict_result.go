@@ -5,7 +5,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 	"github.com/pawlbroker/pawl/sim/internal/evaluation"
 )
 

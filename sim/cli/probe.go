@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
-	"github.com/pawlbroker/pawl/sim/mutate/lever"
+	"github.com/pawlbroker/pawl/sim/mutants/mutantswitch"
 	"github.com/pawlbroker/pawl/sim/plan"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // This file has both ends of the worker protocol of pawlsim mutate. The worker is a simulator binary that
@@ -69,14 +69,14 @@ func (p *probe) plan() (plan.Plan, error) {
 }
 
 func (p *probe) run() error {
-	lever.Set(0) // the previous probe's mutant must not change the plan
+	mutantswitch.Set(0) // the previous probe's mutant must not change the plan
 	planned, err := p.plan()
 	if err != nil {
 		return err
 	}
-	// Package lever holds the switches of the compiled-in mutants. Set switches this one on, and
+	// Package mutantswitch holds the switches of the compiled-in mutants. Set switches this one on, and
 	// resets the first failed assertion (Failed) and the number of times that each mutant was reached (Asked).
-	lever.Set(p.Mutant)
+	mutantswitch.Set(p.Mutant)
 	start := cpu()
 	r, err := sim.Run(planned, sim.Options{})
 	if err != nil {
@@ -84,13 +84,13 @@ func (p *probe) run() error {
 	}
 	p.CPUMS = (cpu() - start).Milliseconds()
 	p.Events = r.Events
-	p.Assertion = lever.Failed()
+	p.Assertion = mutantswitch.Failed()
 	if p.Mutant == 0 {
-		for _, n := range lever.Asked() {
+		for _, n := range mutantswitch.Asked() {
 			p.ReachCounts = append(p.ReachCounts, byte(bits.Len32(n)))
 		}
 	}
-	lever.Set(0) // nor may this one change how the run is judged
+	mutantswitch.Set(0) // nor may this one change how the run is judged
 	if r.Violation != nil {
 		p.Check = r.Violation.Check
 	} else if p.Sequence {
@@ -107,8 +107,8 @@ func (p *probe) run() error {
 
 // exitIfOverLimits exits the process if a probe exceeds its CPU time or memory limit.
 func exitIfOverLimits(limit time.Duration, done <-chan struct{}) {
-	if exceedsLimits(limit, lever.MemoryLimit, done) {
-		os.Exit(lever.OverLimitStatus)
+	if exceedsLimits(limit, mutantswitch.MemoryLimit, done) {
+		os.Exit(mutantswitch.OverLimitStatus)
 	}
 }
 
@@ -173,7 +173,7 @@ func (w *probeWorker) run(p *probe) error {
 	_ = w.cmd.Wait() // ProcessState has the details
 	state := w.cmd.ProcessState
 	w.cmd = nil
-	if status := state.ExitCode(); status != lever.OverLimitStatus && status != fatalErrorStatus {
+	if status := state.ExitCode(); status != mutantswitch.OverLimitStatus && status != fatalErrorStatus {
 		return fmt.Errorf("seed %d with mutant %d: %v", p.Seed, p.Mutant, state)
 	}
 	p.Check = overLimitCheck

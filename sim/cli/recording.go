@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/recording"
+	"github.com/pawlbroker/pawl/broker/monitor/recording"
 )
 
 // recordingFiles returns the recording files that the --bundle argument names: one file or a

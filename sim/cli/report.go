@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/internal/advice"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	pages "github.com/pawlbroker/pawl/sim/internal/report"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
-	pages "github.com/pawlbroker/pawl/sim/report"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 func reportCommand() *cobra.Command {
@@ -39,9 +39,9 @@ func reportCommand() *cobra.Command {
 			if from.bundle != "" {
 				command = program() + " replay --bundle " + advice.Quote(from.bundle) + o.checks.args()
 			}
-			var tables []film.Table
+			var tables []timeline.Table
 			if plantedBug != "" {
-				tables = []film.Table{{Title: "This broker was modified", Heading: []string{"planted bug"}, Rows: [][]string{{plantedBug}}}}
+				tables = []timeline.Table{{Title: "This broker was modified", Heading: []string{"planted bug"}, Rows: [][]string{{plantedBug}}}}
 			}
 			return writeReport(cmd, p, o.scenario, command, out, tables...)
 		},
@@ -55,12 +55,12 @@ func reportCommand() *cobra.Command {
 
 // writeReport runs a plan and writes its report to the file out, or else prints it. scenario names the plan's scenario, and
 // command repeats the run. The report also shows the given tables.
-func writeReport(cmd *cobra.Command, p plan.Plan, scenario, command, out string, tables ...film.Table) error {
+func writeReport(cmd *cobra.Command, p plan.Plan, scenario, command, out string, tables ...timeline.Table) error {
 	if s := p.Scenario; s != nil && s.Records() > scenariofile.MaxReportRecords {
 		return fmt.Errorf("%w: %s: the load has %d records, and a report shows at most %d; lower its rate or duration",
 			errUsage, scenario, s.Records(), scenariofile.MaxReportRecords)
 	}
-	var f film.Film // receives the timeline of the run
+	var f timeline.Film // receives the timeline of the run
 	r, err := simulate(p, sim.Options{Film: &f})
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func failureStory(p plan.Plan, r *sim.Result) string {
 	if r.Events > maxStoryEvents {
 		return "\nThe run is too long for a table of its steps. Shrink it, or use the report command.\n"
 	}
-	var f film.Film
+	var f timeline.Film
 	if again, err := simulate(p, sim.Options{Film: &f}); err != nil || again.Verdict != r.Verdict {
 		return "\nThe run did not fail again, so there is no table of its steps.\n"
 	}
@@ -104,7 +104,7 @@ func failureStory(p plan.Plan, r *sim.Result) string {
 }
 
 // addMeasurements adds a measured run's clients and results to its timeline, and selects the partition to show first.
-func addMeasurements(f *film.Film, r *sim.Result) {
+func addMeasurements(f *timeline.Film, r *sim.Result) {
 	f.Run.Clients = append(slices.Repeat([]string{"consumer"}, int(r.Plan.Config.Load.Consumers)), "producer")
 	if m := r.Measurements; m != nil {
 		f.Run.Measured = comparison.Describe(m)

@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/internal/advice"
+	"github.com/pawlbroker/pawl/internal/textfile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/comparison"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
+	pages "github.com/pawlbroker/pawl/sim/internal/report"
 	"github.com/pawlbroker/pawl/sim/plan"
-	pages "github.com/pawlbroker/pawl/sim/report"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 

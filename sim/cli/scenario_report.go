@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // describeOutcome returns what a scenario did, in one sentence.
@@ -41,8 +41,8 @@ func stillStopped(o *measure.Outcome) (n int) {
 }
 
 // outcomeTables lists the events, the operator's steps and the affected partitions, if there are any.
-func outcomeTables(o *measure.Outcome) []film.Table {
-	events := film.Table{Title: "Events", Heading: []string{"event", "start", "end"}}
+func outcomeTables(o *measure.Outcome) []timeline.Table {
+	events := timeline.Table{Title: "Events", Heading: []string{"event", "start", "end"}}
 	for _, e := range o.Events {
 		end := tenths(e.End)
 		if e.Rejected != "" {
@@ -52,11 +52,11 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 		}
 		events.Rows = append(events.Rows, []string{e.Description, tenths(e.Start), end})
 	}
-	steps := film.Table{Title: "Steps of the simulated operator", Heading: []string{"time", "node", "step", "justification"}}
+	steps := timeline.Table{Title: "Steps of the simulated operator", Heading: []string{"time", "node", "step", "justification"}}
 	for _, s := range o.OperatorSteps {
 		steps.Rows = append(steps.Rows, []string{tenths(s.At), fmt.Sprint(s.Node), s.Description, s.Justification})
 	}
-	partitions := film.Table{
+	partitions := timeline.Table{
 		Title:   "Affected partitions",
 		Heading: []string{"partition", "replicas", "stopped", "lost", "duplicated", "expired", "outages"},
 	}
@@ -68,13 +68,13 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 			})
 		}
 	}
-	applications := film.Table{Title: "Affected applications", Heading: []string{"application", "coordinator", "partition", "outages"}}
+	applications := timeline.Table{Title: "Affected applications", Heading: []string{"application", "coordinator", "partition", "outages"}}
 	for _, a := range o.Applications {
 		if len(a.Outages) > 0 {
 			applications.Rows = append(applications.Rows, []string{string(a.Kind), fmt.Sprint(a.Coordinator), a.Partition, describeOutages(a.Outages)})
 		}
 	}
-	stalls := film.Table{Title: "Still stopped at the end", Heading: []string{"still stopped", "because"}}
+	stalls := timeline.Table{Title: "Still stopped at the end", Heading: []string{"still stopped", "because"}}
 	for _, s := range o.Stalls {
 		reason := s.Explain()
 		if s.HiddenFrom != "" {
@@ -82,13 +82,13 @@ func outcomeTables(o *measure.Outcome) []film.Table {
 		}
 		stalls.Rows = append(stalls.Rows, []string{s.Subject, reason})
 	}
-	situations := film.Table{Title: "Situations", Heading: []string{"partition", "situation", "outcome"}}
+	situations := timeline.Table{Title: "Situations", Heading: []string{"partition", "situation", "outcome"}}
 	for _, j := range o.Judgements {
 		if outcome := describeJudgement(j); outcome != "" {
 			situations.Rows = append(situations.Rows, []string{j.Name(), j.Describe(), outcome})
 		}
 	}
-	return slices.DeleteFunc([]film.Table{events, steps, partitions, applications, stalls, situations}, func(t film.Table) bool { return len(t.Rows) == 0 })
+	return slices.DeleteFunc([]timeline.Table{events, steps, partitions, applications, stalls, situations}, func(t timeline.Table) bool { return len(t.Rows) == 0 })
 }
 
 // describeJudgement returns "" for a partition that has resumed unaided with all its committed records.
@@ -152,8 +152,8 @@ func describeCauses(o measure.Outage) string {
 }
 
 // nodeTable relates the simulator's names for the nodes to the ids of the file.
-func nodeTable(s *scenariofile.Scenario) film.Table {
-	t := film.Table{Title: "Nodes", Heading: []string{"node", "zone", "roles", "shown as"}}
+func nodeTable(s *scenariofile.Scenario) timeline.Table {
+	t := timeline.Table{Title: "Nodes", Heading: []string{"node", "zone", "roles", "shown as"}}
 	for i, n := range s.Nodes {
 		roles := "broker"
 		if n.ControllerOnly {

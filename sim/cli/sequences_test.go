@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 func TestSequencePrintsAsAScenario(t *testing.T) {

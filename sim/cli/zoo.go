@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // detection records which check detected a mutant, and the effort that it took.
@@ -77,15 +77,15 @@ func zooCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "zoo",
 		Short: "Check that the simulator detects known bugs",
-		Long: "Apply each mutant in sim/zoo and run seeds until a checker kills it. Requires the\n" +
+		Long: "Apply each mutant in sim/mutants and run seeds until a checker kills it. Requires the\n" +
 			"source tree and the Go toolchain. The exit status is 1 if a mutant no longer applies\n" +
 			"or is not killed by a checker that its file names; assertions do not count.\n\n" +
-			"A mutant with a baseline of N seeds in sim/zoo/pace.txt gets 30N+300 seeds. Ten or\n" +
+			"A mutant with a baseline of N seeds in sim/mutants/pace.txt gets 30N+300 seeds. Ten or\n" +
 			"more mutants also fail together if they need three times their baselines, as a\n" +
 			"geometric mean.\n\n" +
 			"With --swarm, each mutant's own faults, settings and checkers are ignored. Any failure\n" +
 			"of the default swarm counts as a kill, and survivors do not affect the exit status.\n\n" +
-			"With --explore, the mutants are those in sim/zoo/explore.txt unless --id or --from is\n" +
+			"With --explore, the mutants are those in sim/mutants/explore.txt unless --id or --from is\n" +
 			"given. Each meets searches of growing bounds, and survives if none has a counterexample.\n\n" +
 			"With --checks promises or --skip-check, a failure of any remaining check is a kill, and\n" +
 			"each mutant gets all of --seeds.",
@@ -97,7 +97,7 @@ func zooCommand() *cobra.Command {
 	f.StringVar(&z.ids, "id", "", "comma-separated mutant ids to run")
 	f.IntVar(&z.seeds, "seeds", 2000, "maximum number of seeds per mutant")
 	f.StringVar(&z.root, "root", ".", "module root directory")
-	f.StringVar(&z.from, "from", filepath.Join("sim", "zoo"), "directory of the mutants, relative to --root")
+	f.StringVar(&z.from, "from", filepath.Join("sim", "mutants"), "directory of the mutants, relative to --root")
 	f.StringVar(&z.overlay, "overlay", "", "write a go build -overlay file per mutant (S01.json) to this directory, without running")
 	f.BoolVar(&z.save, "save", false, "give each mutant all of --seeds, and save the number that it needs as its baseline")
 	f.IntVar(&z.shrinkRuns, "shrink", 0, "shrink each failing run with up to this many attempts")
@@ -122,7 +122,7 @@ func (z *zooFlags) validate() error {
 		return fmt.Errorf("%w: --explore excludes --swarm, --save, --shrink and --overlay", errUsage)
 	case z.swarmBudget > 0 && (z.save || z.shrinkRuns > 0):
 		return fmt.Errorf("%w: --swarm excludes --save and --shrink", errUsage)
-	case z.swarmBudget == 0 && z.exploreBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "zoo"):
+	case z.swarmBudget == 0 && z.exploreBudget == 0 && z.overlay == "" && z.from != filepath.Join("sim", "mutants"):
 		return fmt.Errorf("%w: --from needs --swarm, --explore or --overlay", errUsage)
 	case z.out != "" && (z.shrinkRuns <= 0 || z.overlay != ""):
 		return fmt.Errorf("%w: --out needs --shrink, and excludes --overlay", errUsage)
@@ -191,28 +191,28 @@ func (z *zooFlags) progress(format string, args ...any) {
 }
 
 // selectMutants loads the mutants of --from, and keeps those that --id and --sample select.
-func (z *zooFlags) selectMutants(root string) ([]zoo.Mutant, error) {
-	mutants, err := zoo.Load(filepath.Join(root, z.from))
+func (z *zooFlags) selectMutants(root string) ([]mutants.Mutant, error) {
+	list, err := mutants.Load(filepath.Join(root, z.from))
 	if err != nil {
 		return nil, err
 	}
-	if len(mutants) == 0 {
+	if len(list) == 0 {
 		return nil, fmt.Errorf("%w: --from %s has no .mutant file", errUsage, z.from)
 	}
 	if z.ids != "" {
 		ids := strings.Split(z.ids, ",")
-		mutants = slices.DeleteFunc(mutants, func(m zoo.Mutant) bool { return !slices.Contains(ids, m.ID) })
-		if len(mutants) != len(ids) {
-			return nil, fmt.Errorf("%w: --id %s: %d of them are in the zoo", errUsage, z.ids, len(mutants))
+		list = slices.DeleteFunc(list, func(m mutants.Mutant) bool { return !slices.Contains(ids, m.ID) })
+		if len(list) != len(ids) {
+			return nil, fmt.Errorf("%w: --id %s: %d of them are in the zoo", errUsage, z.ids, len(list))
 		}
 	}
 	if z.sample > 0 {
-		mutants = sampleMutants(mutants, z.sample, z.sampleSeed)
+		list = sampleMutants(list, z.sample, z.sampleSeed)
 	}
-	return mutants, nil
+	return list, nil
 }
 
-func (z *zooFlags) writeOverlays(root string, mutants []zoo.Mutant) error {
+func (z *zooFlags) writeOverlays(root string, mutants []mutants.Mutant) error {
 	if err := os.MkdirAll(z.overlay, 0o755); err != nil {
 		return err
 	}
@@ -226,14 +226,14 @@ func (z *zooFlags) writeOverlays(root string, mutants []zoo.Mutant) error {
 
 // runDirected runs each mutant with the faults and settings in its file. It fails if a mutant is not killed,
 // or if the mutants on average need far more seeds than their baselines.
-func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *mutantBuilder) error {
-	baselines, err := zoo.LoadBaselines(filepath.Join(builder.root, "sim", "zoo"))
+func (z *zooFlags) runDirected(stdout io.Writer, list []mutants.Mutant, builder *mutantBuilder) error {
+	baselines, err := mutants.LoadBaselines(filepath.Join(builder.root, "sim", "mutants"))
 	if err != nil {
 		return err
 	}
 	survivors := 0
 	var overall slowdown
-	for _, m := range mutants {
+	for _, m := range list {
 		maxSeeds := z.seeds
 		baseline, hasBaseline := baselines[m.ID]
 		hasBaseline = hasBaseline && z.checks.IsZero() // baselines are measured with all checks
@@ -259,10 +259,10 @@ func (z *zooFlags) runDirected(stdout io.Writer, mutants []zoo.Mutant, builder *
 	}
 	if !z.asJSON {
 		fmt.Fprintf(stdout, "%d of %d killed, in %.1f times the baseline number of seeds on average\n",
-			len(mutants)-survivors, len(mutants), overall.mean())
+			len(list)-survivors, len(list), overall.mean())
 	}
 	if z.save {
-		if err := zoo.SaveBaselines(filepath.Join(builder.root, "sim", "zoo"), baselines); err != nil {
+		if err := mutants.SaveBaselines(filepath.Join(builder.root, "sim", "mutants"), baselines); err != nil {
 			return err
 		}
 	}
@@ -296,7 +296,7 @@ var errInternalCheck = errors.New("an assertion or panic came before an expected
 
 // tryToKill tries to kill a mutant within maxSeeds seeds. If an assertion fails first, it tries
 // again without assertions.
-func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int) killResult {
+func (z *zooFlags) tryToKill(m mutants.Mutant, builder *mutantBuilder, maxSeeds int) killResult {
 	k := killResult{ID: m.ID, Title: m.Title, ExpectedCheckers: m.Checkers}
 	err := z.buildAndSweep(m, builder, maxSeeds, &k)
 	// The broker's own assertions and panics do not count as kills.
@@ -312,18 +312,18 @@ func (z *zooFlags) tryToKill(m zoo.Mutant, builder *mutantBuilder, maxSeeds int)
 }
 
 // mutantCommand returns a simulator command with the mutant's run settings.
-func (z *zooFlags) mutantCommand(binary string, m zoo.Mutant, args ...string) *exec.Cmd {
+func (z *zooFlags) mutantCommand(binary string, m mutants.Mutant, args ...string) *exec.Cmd {
 	args = slices.Concat(args, z.checks.flags(), []string{"--size", m.Size, "--workload", m.Workload})
 	return exec.Command(binary, append(args, "--json", "--nodes", m.Nodes, "--duration", m.Duration, "--faults", m.Faults, "--set", m.Set, "--verbatim")...)
 }
 
 // mutantSweepCommand returns the command that runs a range of seeds.
-func (z *zooFlags) mutantSweepCommand(binary string, m zoo.Mutant, seeds string) *exec.Cmd {
+func (z *zooFlags) mutantSweepCommand(binary string, m mutants.Mutant, seeds string) *exec.Cmd {
 	return z.mutantCommand(binary, m, "sweep", "--once", "--keep-going", "--seeds", seeds)
 }
 
 // shrinkFailure shrinks the expected failure with the mutant's binary, and writes the files of --out.
-func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) error {
+func (z *zooFlags) shrinkFailure(binary string, m mutants.Mutant, k *killResult) error {
 	seed := k.ExpectedFailure.Seed
 	z.progress("Seed %d fails the check %q. Shrinking its run.", seed, k.ExpectedFailure.Check)
 	dir := cmp.Or(z.out, filepath.Dir(binary))
@@ -353,7 +353,7 @@ func (z *zooFlags) shrinkFailure(binary string, m zoo.Mutant, k *killResult) err
 
 // retractIfUnrelated retracts a kill if its seed also fails without the mutant, since the checker
 // then detected a different bug.
-func (z *zooFlags) retractIfUnrelated(k *killResult, m zoo.Mutant, unmutated string) {
+func (z *zooFlags) retractIfUnrelated(k *killResult, m mutants.Mutant, unmutated string) {
 	out, err := z.mutantSweepCommand(unmutated, m, fmt.Sprintf("%d-%[1]d", k.ExpectedFailure.Seed)).Output()
 	if err != nil {
 		k.Killed = false
@@ -363,7 +363,7 @@ func (z *zooFlags) retractIfUnrelated(k *killResult, m zoo.Mutant, unmutated str
 
 // buildAndSweep builds the simulator with a mutant and runs up to maxSeeds seeds, recording the results in
 // k. It stops when an expected checker fails or, with errInternalCheck, when an enabled assertion does.
-func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds int, k *killResult) error {
+func (z *zooFlags) buildAndSweep(m mutants.Mutant, builder *mutantBuilder, maxSeeds int, k *killResult) error {
 	binary, err := builder.build(m)
 	if err != nil {
 		return err
@@ -410,8 +410,8 @@ func (z *zooFlags) buildAndSweep(m zoo.Mutant, builder *mutantBuilder, maxSeeds 
 		}
 		failure := &detection{rep.Violation.Check, rep.Seed, seeds, simulatedMS, time.Since(start).Milliseconds()}
 		k.FirstFailure = cmp.Or(k.FirstFailure, failure)
-		expected := m.Expected(failure.Check) || !z.checks.IsZero() && !zoo.IsInternalCheck(failure.Check)
-		if !expected && (k.WithoutAssertions || z.checks.PromisesOnly || !zoo.IsInternalCheck(failure.Check)) {
+		expected := m.Expected(failure.Check) || !z.checks.IsZero() && !mutants.IsInternalCheck(failure.Check)
+		if !expected && (k.WithoutAssertions || z.checks.PromisesOnly || !mutants.IsInternalCheck(failure.Check)) {
 			continue
 		}
 		_ = cmd.Process.Kill()

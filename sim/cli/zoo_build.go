@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
-// mutantBuilder provides a simulator binary for each mutant: a hard link to the combined binary (zoo.Combine), or else
+// mutantBuilder provides a simulator binary for each mutant: a hard link to the combined binary (mutants.Combine), or else
 // a build of its own.
 type mutantBuilder struct {
 	root     string   // of the module
@@ -19,24 +19,24 @@ type mutantBuilder struct {
 }
 
 // newMutantBuilder builds the combined binary, which can run each mutant with and without assertions.
-func (z *zooFlags) newMutantBuilder(root, dir string, mutants []zoo.Mutant) (*mutantBuilder, error) {
+func (z *zooFlags) newMutantBuilder(root, dir string, list []mutants.Mutant) (*mutantBuilder, error) {
 	if !z.asJSON { // a first build takes minutes
 		fmt.Fprintln(os.Stderr, "==> Compiling the simulator with the planted bug. The source tree stays unchanged.")
 	}
 	b := &mutantBuilder{root: root, dir: dir}
-	if len(mutants) == 1 { // a build of its own adds no declarations, so fewer packages recompile
+	if len(list) == 1 { // a build of its own adds no declarations, so fewer packages recompile
 		return b, buildSimulator(root, b.unmutated())
 	}
 	// The switch for assertions recompiles nearly every package, and seeds with --checks promises run without them anyway.
 	if !z.checks.PromisesOnly || z.exploreBudget > 0 {
-		mutants = append(slices.Clone(mutants), zoo.Mutant{}.WithoutAssertions())
+		list = append(slices.Clone(list), mutants.Mutant{}.WithoutAssertions())
 	}
-	overlay, ids, err := zoo.Combine(root, dir, mutants)
+	overlay, ids, err := mutants.Combine(root, dir, list)
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
-		b.combined = append(b.combined, id, zoo.Mutant{ID: id}.WithoutAssertions().ID)
+		b.combined = append(b.combined, id, mutants.Mutant{ID: id}.WithoutAssertions().ID)
 	}
 	return b, buildSimulator(root, b.unmutated(), "-overlay", overlay)
 }
@@ -45,7 +45,7 @@ func (z *zooFlags) newMutantBuilder(root, dir string, mutants []zoo.Mutant) (*mu
 func (b *mutantBuilder) unmutated() string { return filepath.Join(b.dir, "unmutated.exe") }
 
 // build returns the path of a binary that runs with a mutant. The caller removes it.
-func (b *mutantBuilder) build(m zoo.Mutant) (string, error) {
+func (b *mutantBuilder) build(m mutants.Mutant) (string, error) {
 	binary := filepath.Join(b.dir, m.ID+".exe")
 	if slices.Contains(b.combined, m.ID) {
 		return binary, os.Link(b.unmutated(), binary) // the link's name activates the mutant

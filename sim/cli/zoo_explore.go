@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim/internal/explore"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // exploreLadder holds the bounds with which pawlsim zoo --explore searches, cheapest first.
@@ -43,9 +43,9 @@ func (k exploreKill) String() string {
 	return fmt.Sprintf("%-6s SURVIVED  %s: %s", k.ID, k.Title, cmp.Or(k.Reason, "no counterexample"))
 }
 
-// loadExploreList reads sim/zoo/explore.txt. It maps each id to the reason why that mutant survives, or to "".
+// loadExploreList reads sim/mutants/explore.txt. It maps each id to the reason why that mutant survives, or to "".
 func loadExploreList(root string) (map[string]string, error) {
-	text, err := os.ReadFile(filepath.Join(root, "sim", "zoo", "explore.txt"))
+	text, err := os.ReadFile(filepath.Join(root, "sim", "mutants", "explore.txt"))
 	reasons := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		if id, reason, _ := strings.Cut(strings.TrimSpace(line), " "); id != "" && id != "#" {
@@ -56,21 +56,21 @@ func loadExploreList(root string) (map[string]string, error) {
 }
 
 // runExplore searches for a counterexample to each mutant. It fails if one survives that the list expects to be killed.
-func (z *zooFlags) runExplore(stdout io.Writer, root, dir string, mutants []zoo.Mutant) error {
+func (z *zooFlags) runExplore(stdout io.Writer, root, dir string, list []mutants.Mutant) error {
 	reasons, err := loadExploreList(root)
 	if err != nil {
 		return err
 	}
-	isListed := func(m zoo.Mutant) bool { _, ok := reasons[m.ID]; return ok }
-	if z.ids == "" && z.from == filepath.Join("sim", "zoo") {
-		mutants = slices.DeleteFunc(mutants, func(m zoo.Mutant) bool { return !isListed(m) })
+	isListed := func(m mutants.Mutant) bool { _, ok := reasons[m.ID]; return ok }
+	if z.ids == "" && z.from == filepath.Join("sim", "mutants") {
+		list = slices.DeleteFunc(list, func(m mutants.Mutant) bool { return !isListed(m) })
 	}
-	builder, err := z.newMutantBuilder(root, dir, mutants)
+	builder, err := z.newMutantBuilder(root, dir, list)
 	if err != nil {
 		return err
 	}
 	killed, failure := 0, error(nil)
-	for _, m := range mutants {
+	for _, m := range list {
 		k, err := z.exploreMutant(m, builder)
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
@@ -87,14 +87,14 @@ func (z *zooFlags) runExplore(stdout io.Writer, root, dir string, mutants []zoo.
 		}
 	}
 	if !z.asJSON {
-		fmt.Fprintf(stdout, "%d of %d killed by pawlsim explore\n", killed, len(mutants))
+		fmt.Fprintf(stdout, "%d of %d killed by pawlsim explore\n", killed, len(list))
 	}
 	return failure
 }
 
 // exploreMutant climbs the ladder until a check fails. Assertions are off, and a panic is no kill. A mutant whose runs set
 // commit is searched under quorum commit.
-func (z *zooFlags) exploreMutant(m zoo.Mutant, builder *mutantBuilder) (exploreKill, error) {
+func (z *zooFlags) exploreMutant(m mutants.Mutant, builder *mutantBuilder) (exploreKill, error) {
 	k := exploreKill{ID: m.ID, Title: m.Title}
 	binary, err := builder.build(m.WithoutAssertions())
 	if err != nil {
@@ -112,7 +112,7 @@ func (z *zooFlags) exploreMutant(m zoo.Mutant, builder *mutantBuilder) (exploreK
 			return k, fmt.Errorf("explore %s: %w", bounds, cmp.Or(runErr, err))
 		}
 		k.CPUMS += report.CPUMS
-		if report.Verdict == explore.Violated && !zoo.IsInternalCheck(report.Violation.Check) {
+		if report.Verdict == explore.Violated && !mutants.IsInternalCheck(report.Violation.Check) {
 			k.Killed, k.Check, k.Bounds, k.Steps = true, report.Violation.Check, bounds, len(report.Counterexample)-1
 			break
 		}

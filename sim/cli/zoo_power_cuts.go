@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/cli/internal/incident"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // namesPowerCuts reports whether a mutant's faults are a name or pattern of pawlsim incidents, which runs in place of seeds.
-func namesPowerCuts(m zoo.Mutant) bool { return strings.HasPrefix(m.Faults, incident.PowerCuts) }
+func namesPowerCuts(m mutants.Mutant) bool { return strings.HasPrefix(m.Faults, incident.PowerCuts) }
 
 // failedChecks returns the check that each of a mutant's power cuts fails with a binary, or "".
-func failedChecks(binary string, m zoo.Mutant) (checks []string, err error) {
+func failedChecks(binary string, m mutants.Mutant) (checks []string, err error) {
 	out, err := exec.Command(binary, "incidents", m.Faults, "--json").Output()
 	var report struct{ Incidents []struct{ Check string } }
 	if json.Unmarshal(out, &report) != nil {
@@ -29,7 +29,7 @@ func failedChecks(binary string, m zoo.Mutant) (checks []string, err error) {
 }
 
 // killWithPowerCuts records in k the first expected failure of a power cut that passes without the mutant.
-func killWithPowerCuts(binary, unmutated string, m zoo.Mutant, k *killResult) error {
+func killWithPowerCuts(binary, unmutated string, m mutants.Mutant, k *killResult) error {
 	start := time.Now()
 	checks, err := failedChecks(binary, m)
 	if err != nil {
@@ -51,7 +51,7 @@ func killWithPowerCuts(binary, unmutated string, m zoo.Mutant, k *killResult) er
 			return nil
 		}
 	}
-	if k.FirstFailure != nil && zoo.IsInternalCheck(k.FirstFailure.Check) && !k.WithoutAssertions {
+	if k.FirstFailure != nil && mutants.IsInternalCheck(k.FirstFailure.Check) && !k.WithoutAssertions {
 		return errInternalCheck
 	}
 	return nil

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim/kernel"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // sampleMutants draws n mutants. A mutant's rank depends only on the seed and its id, so the
 // sample changes little when the zoo grows.
-func sampleMutants(mutants []zoo.Mutant, n int, seed uint64) []zoo.Mutant {
-	rank := func(m zoo.Mutant) uint64 { return kernel.Stream(seed, m.ID).Uint64() }
-	ranked := slices.SortedFunc(slices.Values(mutants), func(a, b zoo.Mutant) int { return cmp.Compare(rank(a), rank(b)) })
+func sampleMutants(list []mutants.Mutant, n int, seed uint64) []mutants.Mutant {
+	rank := func(m mutants.Mutant) uint64 { return kernel.Stream(seed, m.ID).Uint64() }
+	ranked := slices.SortedFunc(slices.Values(list), func(a, b mutants.Mutant) int { return cmp.Compare(rank(a), rank(b)) })
 	return ranked[:min(n, len(ranked))]
 }
 
@@ -63,7 +63,7 @@ func (r *swarmResult) consume(reports io.Reader, budget time.Duration, passesUnm
 }
 
 // runSwarm measures how many mutants the default swarm kills. Survivors are not an error.
-func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, builder *mutantBuilder) error {
+func (z *zooFlags) runSwarm(stdout io.Writer, mutants []mutants.Mutant, builder *mutantBuilder) error {
 	killed := 0
 	for _, m := range mutants {
 		r, err := z.runSwarmOn(m, builder)
@@ -87,7 +87,7 @@ func (z *zooFlags) runSwarm(stdout io.Writer, mutants []zoo.Mutant, builder *mut
 
 // runSwarmOn builds the simulator with one mutant and runs seeds until one kills it or the CPU
 // budget is spent.
-func (z *zooFlags) runSwarmOn(m zoo.Mutant, builder *mutantBuilder) (swarmResult, error) {
+func (z *zooFlags) runSwarmOn(m mutants.Mutant, builder *mutantBuilder) (swarmResult, error) {
 	r := swarmResult{ID: m.ID, Title: m.Title}
 	binary, err := builder.build(m)
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 func TestSampleDependsOnlyOnSeedAndIDs(t *testing.T) {
-	var all []zoo.Mutant
+	var all []mutants.Mutant
 	for i := range 50 {
-		all = append(all, zoo.Mutant{ID: fmt.Sprint(i)})
+		all = append(all, mutants.Mutant{ID: fmt.Sprint(i)})
 	}
 	first := sampleMutants(all, 5, 1)
 	slices.Reverse(all)

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // readTimeline returns the JSON that a report embeds, gzipped and in base64.
@@ -40,7 +40,7 @@ func TestAMutantsReportAdvisesItsOwnBinary(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	z, k := zooFlags{out: ".", shrinkRuns: 1}, killResult{ExpectedFailure: &detection{Seed: 1}}
-	m := zoo.Mutant{ID: "X01", Title: "a slow disk", Size: "small", Workload: "all", Nodes: "1", Duration: "100ms", Faults: "none", Set: "disk_us=100000000"}
+	m := mutants.Mutant{ID: "X01", Title: "a slow disk", Size: "small", Workload: "all", Nodes: "1", Duration: "100ms", Faults: "none", Set: "disk_us=100000000"}
 	if err := errors.Join(z.shrinkFailure(binary, m, &k), os.Remove(binary)); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // TestTheExamplesDoWhatThePageSays runs the commands of docs/simulation/extending.md outside the checkout. Those that

@@ -17,7 +17,7 @@ import (
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli"
 	"github.com/pawlbroker/pawl/sim/extension"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -250,7 +250,7 @@ func TestFaultPrimitives(t *testing.T) {
 		"1s slower":     func(in *extension.Injection) { in.Delay(in.Target, extension.Clients, time.Second) },
 	} {
 		t.Run(effect, func(t *testing.T) {
-			var timeline film.Film
+			var timeline timeline.Film
 			b := behaviour{
 				inject:   inject,
 				target:   func(r *extension.Run) int32 { return r.Metadata("log").Topics[0].Partitions[0].Leader },

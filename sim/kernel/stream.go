@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/sim/internal/digest"
 )
 
 // Stream returns the random number generator for one purpose. It depends only on its

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/sim/internal/digest"
 )
 
 // Trace records the events of a simulated run. It always adds them to a digest, a hash that shows whether two runs

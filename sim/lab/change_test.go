@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // TestCheckChange runs make check-change in a copy of the tree: with no change, with a bug, and with its repair.

@@ -9,27 +9,27 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/longtest"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 const root = "../.."
 
 // readPatch converts a patch to a mutant with an edit for each hunk.
-func readPatch(t *testing.T, name string) zoo.Mutant {
+func readPatch(t *testing.T, name string) mutants.Mutant {
 	t.Helper()
 	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := zoo.Mutant{ID: strings.TrimSuffix(name, ".patch")}
+	m := mutants.Mutant{ID: strings.TrimSuffix(name, ".patch")}
 	var file string
 	for line := range strings.Lines(string(text)) {
 		switch {
 		case strings.HasPrefix(line, "--- a/"), strings.HasPrefix(line, "+++ b/"):
 			file = strings.TrimSpace(line[len("--- a/"):])
 		case strings.HasPrefix(line, "@@"):
-			m.Edits = append(m.Edits, zoo.Edit{File: file})
+			m.Edits = append(m.Edits, mutants.Edit{File: file})
 		default:
 			edit := &m.Edits[len(m.Edits)-1]
 			if line[0] != '+' {
@@ -48,13 +48,13 @@ func readPatch(t *testing.T, name string) zoo.Mutant {
 func build(t *testing.T, dir string) {
 	t.Helper()
 	names, _ := filepath.Glob("*.patch")
-	var mutants []zoo.Mutant
+	var list []mutants.Mutant
 	for _, name := range names {
 		run(t, exec.Command("git", "-C", root, "apply", "--check", "sim/lab/"+name))
-		mutants = append(mutants, readPatch(t, name))
+		list = append(list, readPatch(t, name))
 	}
 	module, _ := filepath.Abs(root)
-	overlay, ids, err := zoo.Combine(module, dir, mutants)
+	overlay, ids, err := mutants.Combine(module, dir, list)
 	if err != nil || len(ids) != len(names) {
 		t.Fatalf("combined %v of %v: %v", ids, names, err)
 	}

@@ -17,9 +17,9 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/report"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
-	"github.com/pawlbroker/pawl/sim/report"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
@@ -36,10 +36,10 @@ type pageRequest struct {
 // pageUpdate is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
 type pageUpdate struct {
-	Film  film.Increment   `json:"film"`
-	Story []report.Chapter `json:"story,omitempty"`
-	Plan  string           `json:"plan,omitempty"`
-	Hash  string           `json:"hash,omitempty"`
+	Film  timeline.Increment `json:"film"`
+	Story []report.Chapter   `json:"story,omitempty"`
+	Plan  string             `json:"plan,omitempty"`
+	Hash  string             `json:"hash,omitempty"`
 }
 
 func main() {
@@ -65,7 +65,7 @@ func play(text string) error {
 		return nil
 	}))
 
-	var streamer film.Streamer
+	var streamer timeline.Streamer
 	var request pageRequest // the latest one
 	r, err := sim.Run(p, sim.Options{Film: &streamer.Film, Visit: func(next clock.Instant) (faults []plan.Fault) {
 		if request.Until == 0 {

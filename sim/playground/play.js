@@ -16,7 +16,7 @@ const FAULTS = [
   { kind: "bit-rot", name: "flip bit", title: "corrupt one bit on disk, detected on the next read; limited to one node" },
 ];
 
-// BUGS are mutants of sim/zoo that can be watched, and what brings them out.
+// BUGS are mutants of sim/mutants that can be watched, and what brings them out.
 const BUGS = {
   S01: { title: "acknowledgement before fsync", hint: "Cut the power of a node." },
   R01: { title: "follower truncates to its own high watermark", hint: "Kill the leader." },

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/sim/internal/digest"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

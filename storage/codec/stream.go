@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // Encoders and decoders are large, so they are pooled. None starts a goroutine. Reset

@@ -3,7 +3,7 @@ package job
 import (
 	"time"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // A commitDelay lets the requests that producers have in flight share one sync.

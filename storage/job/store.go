@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/pawlbroker/pawl/internal/jobfield"
-	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/journaldir"
 	"github.com/pawlbroker/pawl/storage/record"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )

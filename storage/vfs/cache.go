@@ -7,7 +7,7 @@ import (
 	"path"
 	"sync"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // Cache is an FS that keeps a bounded number of descriptors of another FS open.

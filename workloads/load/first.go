@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/broker/server/franz"
 )
 
 // startupRetryBackoff is the delay between the attempts of ProduceFirstRecord. It is short enough not to

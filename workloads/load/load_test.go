@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"github.com/pawlbroker/pawl/internal/ports"
+	"github.com/pawlbroker/pawl/internal/sys/ports"
 	"github.com/pawlbroker/pawl/workloads/load/nullbroker"
 )
 

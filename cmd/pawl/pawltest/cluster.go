@@ -28,9 +28,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // applicationTimeout turns a hang into a test failure where the application must act, which may take a session or

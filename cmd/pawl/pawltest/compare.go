@@ -1,7 +1,7 @@
 package pawltest
 
 import (
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // Record is a record's Key and Value, both strings.

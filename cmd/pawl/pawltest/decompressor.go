@@ -3,7 +3,7 @@ package pawltest
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // Decompressor returns the argument for kgo.WithDecompressor that a franz-go consumer of zstd batches needs in

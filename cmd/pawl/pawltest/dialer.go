@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/memnet"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // Dialer connects clients to a cluster in memory, and to nothing else. Any goroutine may use it.

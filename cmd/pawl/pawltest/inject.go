@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // InjectFaults injects faults one at a time for the given duration, while the application runs in other

@@ -3,8 +3,8 @@ package pawltest
 import (
 	"context"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // Instance is one instance of the application under test. The fault "crash" kills and restarts it. The fault

@@ -8,11 +8,11 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/memnet"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest/internal/memdisk"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // A node's client and peer ports are these bases plus its id. No real service is assigned those ports, so a client

@@ -1,7 +1,7 @@
 package pawltest
 
 import (
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // Node is one broker. It keeps its address and data across restarts.

@@ -3,7 +3,7 @@ package pawltest
 import (
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // Option configures Start.

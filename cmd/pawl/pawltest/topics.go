@@ -3,7 +3,7 @@ package pawltest
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // CreateTopic creates a topic with the default replication factor and waits until its

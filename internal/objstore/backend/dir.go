@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/internal/objstore/internal/transfer"
+	"github.com/pawlbroker/pawl/internal/objstore/backend/internal/transfer"
 )
 
 // dirClient is the state that all requests to one directory share.

@@ -18,7 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/internal/objstore/internal/transfer"
+	"github.com/pawlbroker/pawl/internal/objstore/backend/internal/transfer"
 )
 
 const defaultRegion = "us-east-1"

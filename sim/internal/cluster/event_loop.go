@@ -11,12 +11,12 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/internal/objstore"
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simnet"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
@@ -152,7 +152,7 @@ func (m *Machine) Paused() bool { return m.PausedUntil > m.cluster.Kernel.Now() 
 func (m *Machine) Pause(until clock.Instant) {
 	m.PausedAt = m.cluster.Kernel.Now()
 	m.PausedUntil = until
-	m.cluster.Recorder.Process(m.Index, film.Paused, "")
+	m.cluster.Recorder.Process(m.Index, timeline.Paused, "")
 	m.setTimer(until.Sub(m.PausedAt), timerResume, 0)
 }
 

@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/journaldir"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/journaldir"
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/wire/transport"
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 

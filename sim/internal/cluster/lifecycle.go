@@ -18,7 +18,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/simnet"
@@ -63,7 +63,7 @@ func (m *Machine) boot() {
 	m.io = &diskIO{machine: m, reads: map[uint64]job.Result{}}
 	m.server = newServer(m)
 	c.Kernel.Trace.Event(m.Name, "boot", m.Generation, 0, 0)
-	c.Recorder.Process(m.Index, film.Recovering, "")
+	c.Recorder.Process(m.Index, timeline.Recovering, "")
 
 	env := broker.Env{
 		Clock:     m,
@@ -227,7 +227,7 @@ func (m *Machine) endProcess(description string) {
 	if m.Corrupted && len(c.Machines) > 1 { // the next process may find shorter logs
 		c.Check.FilesAltered(m.Index)
 	}
-	c.Recorder.Process(m.Index, film.Down, description)
+	c.Recorder.Process(m.Index, timeline.Down, description)
 	m.Node, m.io, m.server, m.peers = nil, nil, nil, nil
 	m.heldNetEvents, m.heldTimers = nil, nil
 	m.PausedUntil = 0
@@ -316,7 +316,7 @@ func (m *Machine) Shutdown() {
 	m.cluster.Count("restart")
 	m.Stopping = true
 	m.canStopCleanly = m.Serving()
-	m.cluster.Recorder.Process(m.Index, film.Stopping, "")
+	m.cluster.Recorder.Process(m.Index, timeline.Stopping, "")
 	m.step(broker.Shutdown{})
 }
 

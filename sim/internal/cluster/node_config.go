@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage"
@@ -87,7 +87,7 @@ func (c *Cluster) nodeConfig(m *Machine) broker.Config {
 	if len(c.Machines) > 1 {
 		cfg.Host, cfg.Port = m.Name, clientPort
 		cfg.PeerHost, cfg.PeerPort = m.Name, m.peerAddress().Port
-		// The star marks the first plaintext listener; see broker/internal/protocol/listeners.
+		// The star marks the first plaintext listener; see broker/wire/listeners.
 		if c.SASL != nil {
 			cfg.Membership.Listeners = fmt.Sprintf("*PLAINTEXT://%s:%d,%s://%s:%d", m.Name, clientPort, SASLListener, m.Name, SASLPort)
 		}

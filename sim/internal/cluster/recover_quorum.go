@@ -6,7 +6,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum"
-	"github.com/pawlbroker/pawl/broker/survivor"
+	"github.com/pawlbroker/pawl/broker/quorum/quorumrecovery"
 )
 
 // maxRecoveryCalls is about how many file-system calls an offline recovery makes.
@@ -15,9 +15,9 @@ const maxRecoveryCalls = 50
 // RecoverQuorum runs `pawl recover quorum` on a stopped machine that is kept from restarting (HeldDown). The power may
 // fail during the first attempts. It returns the data directory as it was first read. If image is not nil, it replaces
 // the node's metadata, as if the node had received no later entries.
-func (m *Machine) RecoverQuorum(rng *rand.Rand, image *metadata.Image) (found *survivor.Directory) {
+func (m *Machine) RecoverQuorum(rng *rand.Rand, image *metadata.Image) (found *quorumrecovery.Directory) {
 	m.cluster.quorumRecovered = true
-	m.runOffline(rng, survivor.ErrNotNeeded, func(d *survivor.Directory) error {
+	m.runOffline(rng, quorumrecovery.ErrNotNeeded, func(d *quorumrecovery.Directory) error {
 		if image != nil {
 			d.Image = *image
 		}
@@ -33,13 +33,13 @@ func (m *Machine) RecoverQuorum(rng *rand.Rand, image *metadata.Image) (found *s
 // broker.ErrSuperseded. The node can then join the recovered quorum.
 func (m *Machine) discardMetadataLog() {
 	m.cluster.Count("node rejoined a recovered quorum")
-	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*survivor.Directory).DiscardMetadataLog)
+	m.runOffline(m.stream("rejoin"), quorum.ErrNoLog, (*quorumrecovery.Directory).DiscardMetadataLog)
 }
 
 // runOffline applies change to the metadata log of a stopped node. It cuts the power during up to three
 // attempts and retries. After an interrupted attempt errAlreadyDone is accepted, since it means that the
 // change was already made.
-func (m *Machine) runOffline(rng *rand.Rand, errAlreadyDone error, change func(*survivor.Directory) error) {
+func (m *Machine) runOffline(rng *rand.Rand, errAlreadyDone error, change func(*quorumrecovery.Directory) error) {
 	c := m.cluster
 	interrupted := false
 	for cutsLeft := rng.IntN(4); ; cutsLeft-- {
@@ -47,7 +47,7 @@ func (m *Machine) runOffline(rng *rand.Rand, errAlreadyDone error, change func(*
 			m.Disk.CutPowerAt(rng.Int64N(maxRecoveryCalls), rng.Uint64()) // cut the power at a random file-system call
 		}
 		files := m.NewFileSystem(0)
-		dir, err := survivor.Read(files)
+		dir, err := quorumrecovery.Read(files)
 		if err == nil {
 			err = change(dir)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/partition"
-	"github.com/pawlbroker/pawl/broker/transport"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/wire/transport"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/kernel"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -357,7 +357,7 @@ func (s *server) send(c *serverConn, resp *transport.Response) bool {
 		}
 	default:
 		m.cluster.Net.Send(c.id, simnet.Acceptor, data)
-		// Poison what broker/tcp would reuse, so that a late reader is caught.
+		// Poison what broker/server/tcp would reuse, so that a late reader is caught.
 		const poison = 0xdb
 		reusable := resp.Reusable()
 		for i := range reusable {

@@ -5,20 +5,20 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/simnet"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // Record makes the cluster record its timeline in f. It must be called before Boot.
-func (c *Cluster) Record(f *film.Film, clientHosts int) {
+func (c *Cluster) Record(f *timeline.Film, clientHosts int) {
 	maxDelay := time.Duration(c.Config.NetMicros) * time.Microsecond
 	if c.Scenario != nil {
 		maxDelay += c.Scenario.MaxRoundTrip() / 2
 	}
 	c.timeline = f
-	c.Recorder = film.New(f, c.Kernel, film.Config{
+	c.Recorder = timeline.New(f, c.Kernel, timeline.Config{
 		Nodes: len(c.Machines), Clients: clientHosts, Host: c.TimelineRow, MaxDelay: maxDelay,
 	})
 	c.Net.Watch = c.Recorder
@@ -36,9 +36,9 @@ func (c *Cluster) Record(f *film.Film, clientHosts int) {
 func (c *Cluster) NewSeparate(name string, seed uint64, cfg swarm.Config) *Cluster {
 	other := New(seed, cfg)
 	if c.Recorder != nil {
-		other.Record(new(film.Film), 1)
+		other.Record(new(timeline.Film), 1)
 		other.timeline.Seed = c.timeline.Seed
-		other.timeline.Run = film.Run{Cluster: name, Voters: int(cfg.Voters)}
+		other.timeline.Run = timeline.Run{Cluster: name, Voters: int(cfg.Voters)}
 		c.separate = append(c.separate, other)
 	}
 	return other

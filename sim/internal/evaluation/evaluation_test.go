@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 )
 
 func TestTally(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/predict"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )
 

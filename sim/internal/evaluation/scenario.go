@@ -23,7 +23,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 	"github.com/pawlbroker/pawl/sim/internal/fault"
 	"github.com/pawlbroker/pawl/sim/kernel"
 )

@@ -3,7 +3,7 @@ package evaluation
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
 )
 
 // MinLead is by how many minutes a warning must precede a failure to count.

@@ -3,8 +3,8 @@ package evaluation
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/predict"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/monitor/predict"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 )
 
 // This file records a run minute by minute, so that three methods of warning about a failure can be compared

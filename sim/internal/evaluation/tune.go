@@ -1,6 +1,6 @@
 package evaluation
 
-import "github.com/pawlbroker/pawl/broker/predict"
+import "github.com/pawlbroker/pawl/broker/monitor/predict"
 
 // This file compares methods of warning about a coming failure, such as a full disk. Each node's predictor (package
 // predict) gives every kind of failure a score, and a Trace records the scores and raw metrics of one simulated run. A

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
 )
 
-// This file checks the invariants of broker/replica/PROTOCOL.md, under the names of the simulator's checks.
+// This file checks the invariants of broker/partition/replica/PROTOCOL.md, under the names of the simulator's checks.
 
 func (s *state) committedLog() []entry {
 	n := 0

@@ -13,12 +13,12 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/controller"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/replica"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// This file stands in for broker/office and Raft. A decision of the controller commits at once and as a whole.
+// This file stands in for broker/controller/quorumcontroller and Raft. A decision of the controller commits at once and as a whole.
 
 type viewID uint32
 

@@ -11,8 +11,8 @@ import (
 	"unsafe"
 
 	"github.com/pawlbroker/pawl/broker/controller"
-	"github.com/pawlbroker/pawl/broker/replica"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/broker/partition/replica"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 func expectOK(t *testing.T, o Options) {
@@ -48,11 +48,11 @@ func TestReportFromBeforeADiscardedLog(t *testing.T) {
 // TestMutantHasAShortestCounterexample runs TestRestoredDisk on a controller that does not compare logs.
 func TestMutantHasAShortestCounterexample(t *testing.T) {
 	root, _ := filepath.Abs("../../..")
-	mutants, err := zoo.Load(filepath.Join(root, "sim", "zoo"))
+	list, err := mutants.Load(filepath.Join(root, "sim", "mutants"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlay, err := mutants[slices.IndexFunc(mutants, func(m zoo.Mutant) bool { return m.ID == "R30" })].Overlay(root, t.TempDir())
+	overlay, err := list[slices.IndexFunc(list, func(m mutants.Mutant) bool { return m.ID == "R30" })].Overlay(root, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

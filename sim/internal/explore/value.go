@@ -8,7 +8,7 @@ import (
 	"unsafe" //pawl:allow unsafe reads unexported fields; no result depends on an address
 
 	"github.com/pawlbroker/pawl/broker/clock"
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // This file copies and compares production state by reflection, so that it covers fields that are added later. A kind

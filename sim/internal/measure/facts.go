@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 	"github.com/pawlbroker/pawl/storage"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 	"github.com/pawlbroker/pawl/storage"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/linearizability/history"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // Situation is a row of the table "After a power cut" in docs/applications/guarantees.md. Several can apply at once.

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 	"github.com/pawlbroker/pawl/storage"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/link"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/link"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/links"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"

@@ -7,13 +7,13 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
 // add applies a Part to a timeline, as film.js does.
-func add(f *film.Film, p film.Increment) {
+func add(f *timeline.Film, p timeline.Increment) {
 	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Film)
 	places := map[string]reflect.Value{"messages": whole.FieldByName("Messages"), "jobs": whole.FieldByName("Jobs"),
 		"operations": whole.FieldByName("Operations"), "faults": whole.FieldByName("Faults")}
@@ -37,8 +37,8 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 		seeds = 1
 	}
 	for seed := range seeds {
-		var reel film.Streamer
-		var got film.Film
+		var reel timeline.Streamer
+		var got timeline.Film
 		events, parts := 0, 0
 		cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 3, Duration: time.Second, Faults: "all"}.Config(seed)
 		if err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 	"github.com/pawlbroker/pawl/sim/plan"
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
@@ -17,7 +17,7 @@ func TestZoneFaultsHitTheTargetsZone(t *testing.T) {
 		{Kind: faults[0], At: time.Millisecond, On: 2, For: 100 * time.Millisecond},
 		{Kind: faults[1], At: 800 * time.Millisecond, On: 4, For: 100 * time.Millisecond},
 	}}
-	var timeline film.Film
+	var timeline timeline.Film
 	r, err := sim.Run(p, sim.Options{Film: &timeline})
 	if err != nil || r.Verdict != sim.OK {
 		t.Fatalf("error %v: %s", err, r.Explain())

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 	"github.com/pawlbroker/pawl/broker/partition"
-	offline "github.com/pawlbroker/pawl/broker/survivor"
+	offline "github.com/pawlbroker/pawl/broker/quorum/quorumrecovery"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/driver"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/broker/backup"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/sim/internal/checker/backups"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"

@@ -5,7 +5,7 @@ package script
 import (
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 )
 
 // expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk. No check can exclude

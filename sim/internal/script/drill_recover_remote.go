@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotetopic"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
-	"github.com/pawlbroker/pawl/internal/remotetopic"
-	"github.com/pawlbroker/pawl/internal/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/checker/lastcopy"
 )
 

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/swarm"
-	"github.com/pawlbroker/pawl/storage/assert"
 )
 
 func playDrill(t *testing.T, seed uint64, kind int) *cluster.Cluster {

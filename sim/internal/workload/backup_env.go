@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/backup"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/broker/backup"
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/internal/objstore/simstore"
 	"github.com/pawlbroker/pawl/sim/internal/client/coroutine"

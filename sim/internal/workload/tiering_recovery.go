@@ -8,7 +8,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/storeclaim"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/client/keyed"
 )
 

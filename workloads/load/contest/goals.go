@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/broker/server/franz"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/ports"
-	"github.com/pawlbroker/pawl/internal/process"
-	"github.com/pawlbroker/pawl/internal/procstat"
+	"github.com/pawlbroker/pawl/internal/sys/ports"
+	"github.com/pawlbroker/pawl/internal/sys/process"
+	"github.com/pawlbroker/pawl/internal/sys/procstat"
 	"github.com/pawlbroker/pawl/workloads/load"
 )
 

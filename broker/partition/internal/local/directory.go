@@ -1,10 +1,10 @@
 package local
 
 import (
-	"github.com/pawlbroker/pawl/broker/internal/disk/diskspace"
-	"github.com/pawlbroker/pawl/broker/internal/disk/logdir"
+	"github.com/pawlbroker/pawl/broker/partition/diskspace"
+	"github.com/pawlbroker/pawl/broker/partition/logdir"
+	"github.com/pawlbroker/pawl/internal/assert"
 	"github.com/pawlbroker/pawl/storage"
-	"github.com/pawlbroker/pawl/storage/assert"
 	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )

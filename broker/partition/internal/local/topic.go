@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 )
 
 // Topic is a topic with its local replicas.

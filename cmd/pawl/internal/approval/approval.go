@@ -9,7 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 var (

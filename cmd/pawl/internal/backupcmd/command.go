@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/unitflag"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/wsl"
 	"github.com/pawlbroker/pawl/internal/objstore"

@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/backup"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/broker/server/config/units"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/backup"
-	"github.com/pawlbroker/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 // restorer is `pawl backup restore`.

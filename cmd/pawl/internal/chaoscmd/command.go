@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
 )
 
 const help = `Test a Kafka application in any language. pawl chaos starts a cluster with a schema registry and an HTTP proxy, runs

@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // decoder converts the keys and values that name a schema in a run's registry to JSON. It is safe for concurrent use.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
 )
 
 // dependency returns the commands of --break and --restore, or nil. An interrupt does not end the latter.

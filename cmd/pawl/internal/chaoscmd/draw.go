@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 const legend = "Gray: a process, or its hold on a partition. Blue: fetches and produces. Green: commits. Amber: faults, and requests that were held or failed.\n" +

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // This file prepares the input with the schemas that --setup has registered.

@@ -15,10 +15,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // This file determines the records that a program must output.

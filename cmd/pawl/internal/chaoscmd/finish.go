@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // findings is what the program has achieved at some time after the faults.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordjson"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const (

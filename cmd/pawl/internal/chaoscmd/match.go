@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // matcher returns the part of a record that --match names, and whether the record has it.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
-	"github.com/pawlbroker/pawl/internal/registry/schema/serde"
 )
 
 // payloadProgram processes batches of the input, and commits each afterwards. Its modes are:

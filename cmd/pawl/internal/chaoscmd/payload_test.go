@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 // payloadFiles are the schemas and the input files of these tests.

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/timeline"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
 )
 
 const verdictOK, verdictViolation, verdictError = "ok", "violation", "error"

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/recovery"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // This file connects package recovery to a run.

@@ -14,13 +14,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/deployment"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/faults"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/recordcodec"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
+	"github.com/pawlbroker/pawl/workloads/chaos/deployment"
+	"github.com/pawlbroker/pawl/workloads/chaos/faults"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/recovery"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 const (

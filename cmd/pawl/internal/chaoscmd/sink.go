@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // This file implements --sink. Each id that the command prints is a row: a record that has only a value, and no topic.

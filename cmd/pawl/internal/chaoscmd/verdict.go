@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
 )
 
 // comparison is how the output topics differ from the expected records.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/compare"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/recovery"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/compare"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/recovery"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // workTracker follows, during the faults, which input the program has processed. It implements faults.Work.

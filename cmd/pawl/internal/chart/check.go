@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/config"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/config"
+	"github.com/pawlbroker/pawl/broker/server/config/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/internal/advice"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const imageConfigFlag = "--config=/etc/pawl/server.properties"

@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/broker/security/securitytest"
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/config"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/config"
+	"github.com/pawlbroker/pawl/broker/server/config/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/security/securitytest"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cluster"
 )
 
 // startNode returns the address of a node with the user admin, whose credential has the fields.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
 )

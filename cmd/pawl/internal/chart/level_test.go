@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cluster"
 )
 
 func TestLevelBelowTheFloorIsRejected(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
 )
 
 // planAccess says whose access the changes of ACLs alter, to the cluster, its topics and what else ACLs name. That depends on

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/aclcheck"
-	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/config"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/config"
+	"github.com/pawlbroker/pawl/broker/server/config/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest"
 )

@@ -18,15 +18,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
+	"github.com/pawlbroker/pawl/broker/server/config/units"
+	"github.com/pawlbroker/pawl/broker/server/franz"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/aclcheck"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/impact"
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/kclient/franz"
-	"github.com/pawlbroker/pawl/internal/units"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 var errNoEnd = errors.New(`the file may be truncated: to prune or to delete records, its last line must be "end: true"`)

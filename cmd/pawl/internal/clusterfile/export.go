@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/aclcheck"
-	"github.com/pawlbroker/pawl/internal/kclient"
 )
 
 // object is a YAML mapping that keeps its order: a key, its value, the next key and so on.

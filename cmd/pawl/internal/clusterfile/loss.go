@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/impact"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
 )
 
 // layers are the sources of a topic's settings that a plan can change.

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/pawlbroker/pawl/broker/kclient/clustermeta"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/internal/clustermeta"
-	"github.com/pawlbroker/pawl/internal/units"
+	"github.com/pawlbroker/pawl/broker/server/config/units"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const maxFileBytes = 16 << 20

@@ -7,20 +7,20 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/cluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/backupcmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chaoscmd"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/chart"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cluster"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/control"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/debugcmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/dev"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/linkcmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/offline"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/rebalance"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/schemacmd"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/serve"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/verifycmd"
-	"github.com/pawlbroker/pawl/cmd/pawl/offline"
-	"github.com/pawlbroker/pawl/cmd/pawl/serve"
 )
 
 // helpGroups are the sections of pawl --help.

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
 )
 
 // This file has the faults that change the cluster. The callers hold Server.mu.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 const help = `Inject a fault into the cluster of pawl dev --control, and return once it is in force. PAWL_CONTROL and

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // fixture is a cluster with the topics a and b.

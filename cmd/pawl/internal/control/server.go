@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/deployment"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/deployment"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // maxRequestBytes limits a request's body, and its headers.

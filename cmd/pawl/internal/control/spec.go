@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/localcluster"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/relay"
+	"github.com/pawlbroker/pawl/workloads/chaos/localcluster"
+	"github.com/pawlbroker/pawl/workloads/chaos/relay"
 )
 
 // spec is the body of POST /faults.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/server/security"
 )
 
 const (

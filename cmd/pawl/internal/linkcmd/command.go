@@ -14,14 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/link"
+	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/impact"
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/kclient/franz"
-	"github.com/pawlbroker/pawl/internal/link"
-	"github.com/pawlbroker/pawl/internal/link/linkwire"
+	"github.com/pawlbroker/pawl/broker/metadata/impact"
+	"github.com/pawlbroker/pawl/broker/server/franz"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 // Command is `pawl link`.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/link"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/link"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 )
 
 // checkReadable fails if health reports records of the link's topics, or of the named ones, that clients cannot read.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pawlbroker/pawl/broker/link"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/internal/advice"
-	"github.com/pawlbroker/pawl/internal/link"
+	"github.com/pawlbroker/pawl/internal/plural"
 )
 
 func verifyCommand(a *cli.App) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 // generator draws a step. Its name is the path of the command that it runs, unless it is a fault or a Kafka request.

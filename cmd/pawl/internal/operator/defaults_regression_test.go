@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 )
 
 // inherits checks a setting of orders on every node.

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 const (

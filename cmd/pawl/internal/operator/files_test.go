@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/backup/backupwire"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 // This file has the commands that write and use cluster files and backups, and the round trip.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // line carries the responses of a distant site. Its connections share it evenly. It has no TCP windows or headers.

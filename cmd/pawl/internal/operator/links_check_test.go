@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 // This file has the properties of a link:

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/health"
-	"github.com/pawlbroker/pawl/internal/kclient"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 )
 
 // linkRegression is regression with a link that has caught up.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/longtest"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/internal/testutil/longtest"
 )
 
 // onSecuredSite runs commands against a cluster that the ledger does not follow.

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/admin"
-	"github.com/pawlbroker/pawl/broker/standalone"
-	"github.com/pawlbroker/pawl/cmd/pawl/config"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/admin"
+	"github.com/pawlbroker/pawl/broker/server/config"
+	"github.com/pawlbroker/pawl/broker/server/config/brokerconfig"
+	"github.com/pawlbroker/pawl/broker/server/standalone"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/memnet"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/memnet"
 	"github.com/pawlbroker/pawl/storage/record"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/health"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
 )
 
 // PartitionProblem returns what keeps a partition from accepting records according to one

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/kclient/franz"
+	"github.com/pawlbroker/pawl/broker/kclient"
+	"github.com/pawlbroker/pawl/broker/server/franz"
 )
 
 // Timeout limits a probe that only adds detail to a command's result, so that an

@@ -13,8 +13,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
 	"github.com/pawlbroker/pawl/internal/advice"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const (

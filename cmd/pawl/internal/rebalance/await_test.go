@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/wire"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 )
 
 func TestAwaitSaysOnceWhatBlocksMovesWithoutATerminal(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
+	"github.com/pawlbroker/pawl/broker/registry/schema/jsontext"
 )
 
 // This file reads the JSON of a Record. It walks a jsontext tree, since encoding/json takes several times as long.

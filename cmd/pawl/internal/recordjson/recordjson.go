@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/pawlbroker/pawl/internal/registry/schema/jsontext"
+	"github.com/pawlbroker/pawl/broker/registry/schema/jsontext"
 )
 
 // Record is one line of JSON. Bytes that are not UTF-8 are given in base64, and their

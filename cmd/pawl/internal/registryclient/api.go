@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 )
 
 // Schema is a schema as the API has it. Requests and responses omit the fields that do not apply.

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/server/security"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/dialer"
 )
 

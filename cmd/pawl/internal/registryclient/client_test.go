@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/security"
-	"github.com/pawlbroker/pawl/broker/security/securitytest"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/server/security"
+	"github.com/pawlbroker/pawl/broker/server/security/securitytest"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) *httptest.Server {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/server/security"
 )
 
 // The client properties of a registry, as Confluent's clients name them.

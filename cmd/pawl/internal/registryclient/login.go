@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/broker/security"
+	"github.com/pawlbroker/pawl/broker/server/security"
 )
 
 // login returns the value of a request's Authorization header.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 )
 
 // Resolver is a schema.Resolver that asks a registry. It caches nothing.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/approval"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 // deletion is the flags of `pawl schema delete`, and its result.

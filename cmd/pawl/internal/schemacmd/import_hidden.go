@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // maxProbedIDs bounds the requests of findHidden.

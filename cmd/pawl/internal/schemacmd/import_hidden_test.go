@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 )
 
 func TestProbedIDsLieOnBothSidesOfAGap(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 // plan is the difference between the source and the target of an import. After a complete import it has no

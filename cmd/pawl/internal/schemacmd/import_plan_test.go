@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pawlbroker/pawl/broker/registry/schema"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
 )
 
 // version1 returns version 1 of a subject, which references version 1 of other subjects.

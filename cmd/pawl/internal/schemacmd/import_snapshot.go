@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
 )
 
 // versionKey identifies a version of a subject.

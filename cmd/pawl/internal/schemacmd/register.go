@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/internal/registryclient"
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/terminal"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
+	"github.com/pawlbroker/pawl/internal/sys/terminal"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 // This file has the commands that send a schema: register and check.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/internal/units"
+	"github.com/pawlbroker/pawl/broker/server/config/units"
 )
 
 // flagValue converts a text that the flag's own type rejects.

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/cmd/pawl/pawltest"
-	"github.com/pawlbroker/pawl/internal/ports"
+	"github.com/pawlbroker/pawl/internal/sys/ports"
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 

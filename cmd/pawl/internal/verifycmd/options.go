@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pawlbroker/pawl/internal/samefile"
-	"github.com/pawlbroker/pawl/internal/units"
+	"github.com/pawlbroker/pawl/broker/server/config/units"
+	"github.com/pawlbroker/pawl/internal/sys/samefile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/internal/plural"
+	"github.com/pawlbroker/pawl/internal/plural"
 	"github.com/pawlbroker/pawl/linearizability"
 	"github.com/pawlbroker/pawl/linearizability/anomaly"
 	"github.com/pawlbroker/pawl/linearizability/history"

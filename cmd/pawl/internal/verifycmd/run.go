@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/cmd/pawl/cli"
+	"github.com/pawlbroker/pawl/cmd/pawl/internal/cli"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/workloads"
 	"github.com/pawlbroker/pawl/workloads/appendlog"

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/cmd/pawlvet/determinism"
-	"github.com/pawlbroker/pawl/cmd/pawlvet/layers"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/determinism"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/layers"
 )
 
 func main() {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pawlbroker/pawl/cmd/pawlvet/layers"
+	"github.com/pawlbroker/pawl/cmd/pawlvet/internal/layers"
 )
 
 func TestHostsAreListedAndTheCoreIsNot(t *testing.T) {
@@ -13,7 +13,7 @@ func TestHostsAreListedAndTheCoreIsNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	for pkg, want := range map[string]bool{
-		"broker/host": true, "broker/tcp": true, "broker/recording": true, "storage": true, "storage/vfs": true, "cmd/pawl/serve": true,
+		"broker/server/host": true, "broker/server/tcp": true, "broker/monitor/recording": true, "storage": true, "storage/vfs": true, "cmd/pawl/internal/serve": true,
 		"broker": false, "broker/partition": false, "sim": false, "workloads/load": false,
 	} {
 		if got := slices.Contains(pkgs, layers.Module+"/"+pkg); got != want {

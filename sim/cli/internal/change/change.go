@@ -16,17 +16,17 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pawlbroker/pawl/sim/mutate/lever"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
+	"github.com/pawlbroker/pawl/sim/mutants/mutantswitch"
 )
 
 const module = "github.com/pawlbroker/pawl/"
 
 // Change is the difference between a commit and the working tree.
 type Change struct {
-	Points     []Point    // point i has counter i+1 of package lever
-	Unmeasured []string   // describes the changed files and declarations that have no points
-	Edits      []zoo.Edit `json:"-"` // add the counters; one for each file with changed simulated code
+	Points     []Point        // point i has counter i+1 of package mutantswitch
+	Unmeasured []string       // describes the changed files and declarations that have no points
+	Edits      []mutants.Edit `json:"-"` // add the counters; one for each file with changed simulated code
 }
 
 // Load compares the module in the current directory with a commit. Uncommitted and untracked files count.
@@ -79,7 +79,7 @@ func Load(base string) (*Change, error) {
 			c.Points[i].SimulatorOnly = !slices.Contains(product, module+name)
 		}
 	}
-	if len(c.Points) >= lever.Most {
+	if len(c.Points) >= mutantswitch.Most {
 		return nil, fmt.Errorf("the change is too large, with %d points: choose a later commit", len(c.Points))
 	}
 	return c, nil

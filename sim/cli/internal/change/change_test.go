@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // simulator stands in for pawlsim. It prints its counters.
@@ -14,7 +14,7 @@ const simulator = `package main
 import ("os"; "` + module + `core"; "` + leverPackage + `")
 func main() {
 	if core.F(1)+core.F(2) != 3 { panic("wrong result") }
-	for _, n := range lever.Asked()[1:] { os.Stdout.Write([]byte{byte(n)}) }
+	for _, n := range mutantswitch.Asked()[1:] { os.Stdout.Write([]byte{byte(n)}) }
 }
 `
 
@@ -53,7 +53,7 @@ func run(t *testing.T, name string, args ...string) string {
 
 // enterRepository changes to a new repository with one commit.
 func enterRepository(t *testing.T) {
-	lever, err := os.ReadFile("../../../mutate/lever/lever.go")
+	mutantswitch, err := os.ReadFile("../../../mutants/mutantswitch/lever.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func enterRepository(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	write(t, "go.mod", "module "+strings.TrimSuffix(module, "/")+"\ngo 1.26\n")
-	write(t, "sim/mutate/lever/lever.go", string(lever))
+	write(t, "sim/mutants/mutantswitch/lever.go", string(mutantswitch))
 	write(t, "cmd/pawlsim/main.go", simulator)
 	write(t, "cmd/pawl/main.go", `package main; import "`+module+`core"; func main() { core.F(1) }`)
 	write(t, "core/a.go", core)
@@ -76,7 +76,7 @@ func measure(t *testing.T) *Change {
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlay, err := zoo.Mutant{Edits: change.Edits}.Overlay(".", t.TempDir())
+	overlay, err := mutants.Mutant{Edits: change.Edits}.Overlay(".", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

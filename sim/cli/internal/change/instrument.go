@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 // leverPackage has the counters of pawlsim mutate. Unlike those of go build -cover, they can count conditions.
-const leverPackage = module + "sim/mutate/lever"
+const leverPackage = module + "sim/mutants/mutantswitch"
 
 // Point is a changed statement, or one outcome of a changed condition.
 type Point struct {
@@ -60,13 +60,13 @@ func (c *Change) instrument(name, text string, changed map[int]bool) error {
 		}
 	}
 	if len(in.inserted) > 0 {
-		in.inserted[syntax.Name.End()] = fmt.Sprintf("; import _lever %q", leverPackage)
+		in.inserted[syntax.Name.End()] = fmt.Sprintf("; import _mutantswitch %q", leverPackage)
 	}
 	var out strings.Builder
 	for i := range len(text) {
 		out.WriteString(in.inserted[in.file.Pos(i)] + text[i:i+1])
 	}
-	c.Edits = append(c.Edits, zoo.Edit{File: name, Old: text, New: out.String()})
+	c.Edits = append(c.Edits, mutants.Edit{File: name, Old: text, New: out.String()})
 	return nil
 }
 
@@ -174,5 +174,5 @@ func (in *instrumenter) addCondition(e ast.Expr) {
 func (in *instrumenter) counter(p Point) string {
 	p.Function = in.function
 	in.Points = append(in.Points, p)
-	return fmt.Sprintf("_lever.On(%d)", len(in.Points))
+	return fmt.Sprintf("_mutantswitch.On(%d)", len(in.Points))
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 func selectAll(t *testing.T, layouts ...*Layout) (incidents []Incident, names []string) {

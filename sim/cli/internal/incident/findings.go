@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // Finding is a lasting harm that the failure of one node, one zone or some links does. The JSON names are a stable interface.

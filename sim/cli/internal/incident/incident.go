@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // Incident is one combination of the choices below.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // Layout is a cluster on which incidents run.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // PowerCuts is the first part of the name of a power cut. The others are its layout and the fate of each node, as in

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 func TestEachPowerCutRunsByItsName(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const acceptedHeader = `# The accepted result of each incident, as figure+tolerance; see docs/simulation/incidents.md. --tighten lowers the figures.

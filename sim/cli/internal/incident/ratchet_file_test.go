@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 func TestAcceptedResultsAsEditorsSaveThem(t *testing.T) {

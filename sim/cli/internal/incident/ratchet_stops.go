@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // stopsKeyword begins a line that has the victims or an incident, and then the topics that may stop.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // outages returns an incident that has these outages with the seeds from 0, and then repeats the last. A negative one is unknown.

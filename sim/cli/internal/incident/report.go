@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/cli/internal/tally"
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/checks"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
-	pages "github.com/pawlbroker/pawl/sim/report"
+	pages "github.com/pawlbroker/pawl/sim/internal/report"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 const model = "The times are simulated, with pawl's code and with clients that retry after a second by default. " +
@@ -125,7 +125,7 @@ func (rep *Report) scope() (lines []string) {
 	return lines
 }
 
-func (rep *Report) stopTables() []film.Table {
+func (rep *Report) stopTables() []timeline.Table {
 	return findingTables("Topics that one node or one zone stops", rep.counted)
 }
 
@@ -203,11 +203,11 @@ func listTopics(topics []string) string {
 }
 
 // findingTables returns one table, or none without findings.
-func findingTables(title string, findings []Finding) []film.Table {
+func findingTables(title string, findings []Finding) []timeline.Table {
 	if len(findings) == 0 {
 		return nil
 	}
-	t := film.Table{Title: title, Heading: []string{"topics", "effect", "if one of these fails", "because", "example"}}
+	t := timeline.Table{Title: title, Heading: []string{"topics", "effect", "if one of these fails", "because", "example"}}
 	for _, f := range findings {
 		names := listTopics(f.Topics)
 		if f.Dependents != "" {
@@ -215,20 +215,20 @@ func findingTables(title string, findings []Finding) []film.Table {
 		}
 		t.Rows = append(t.Rows, []string{names, f.Effect, strings.Join(f.Victims, ", "), f.Cause, f.Example})
 	}
-	return []film.Table{t}
+	return []timeline.Table{t}
 }
 
 // alerts returns the tables that call for action after the runs.
-func (rep *Report) alerts() []film.Table {
+func (rep *Report) alerts() []timeline.Table {
 	tables := findingTables("Losses and further stops in the simulation", rep.simulated)
 	tables = append(tables, findingTables("Losses and stops behind broken links in the simulation", rep.LinkFindings)...)
-	failures := film.Table{Title: "Failed and unknown incidents", Heading: []string{"incident", "seed", "result", "reason"}}
+	failures := timeline.Table{Title: "Failed and unknown incidents", Heading: []string{"incident", "seed", "result", "reason"}}
 	for _, r := range rep.Incidents {
 		if r.Failed() {
 			failures.Rows = append(failures.Rows, []string{r.Name, fmt.Sprint(r.Seed), r.failure(), cmp.Or(r.Problem, r.Regression)})
 		}
 	}
-	return slices.DeleteFunc(append(tables, failures), func(t film.Table) bool { return len(t.Rows) == 0 })
+	return slices.DeleteFunc(append(tables, failures), func(t timeline.Table) bool { return len(t.Rows) == 0 })
 }
 
 func (r Result) failure() string {
@@ -244,8 +244,8 @@ func (r Result) failure() string {
 // coordinatorTopics has the internal topic on which a column depends.
 var coordinatorTopics = map[int]string{consume: metadata.ConsumerOffsets, transact: metadata.TransactionState}
 
-func (rep *Report) figures() film.Table {
-	t := film.Table{Title: "Figures", Heading: headings()}
+func (rep *Report) figures() timeline.Table {
+	t := timeline.Table{Title: "Figures", Heading: headings()}
 	for _, r := range rep.Incidents {
 		row := r.Figures.row(r.Name)
 		for i, c := range columns {
@@ -268,7 +268,7 @@ func (rep *Report) Text() string {
 	if rep.Incidents[0].incident.generated {
 		return rep.generatedText()
 	}
-	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{model, pages.FormatTables([]film.Table{rep.figures()}), legend})
+	parts := slices.Concat([]string{pages.FormatTables(rep.alerts())}, rep.summary(), []string{model, pages.FormatTables([]timeline.Table{rep.figures()}), legend})
 	return strings.TrimSpace(strings.Join(parts, "\n")) + "\n"
 }
 
@@ -288,7 +288,7 @@ func (rep *Report) generatedText() string {
 		}
 		shrunk += r.Shrunk
 	}
-	notes := film.Table{Title: "Exceptions", Heading: []string{"runs", "example", "exception"}}
+	notes := timeline.Table{Title: "Exceptions", Heading: []string{"runs", "example", "exception"}}
 	for _, note := range slices.Sorted(maps.Keys(names)) {
 		notes.Rows = append(notes.Rows, []string{fmt.Sprint(len(names[note])), names[note][0], note})
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim/kernel"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // SequencePrefix and a seed make the name of a sequence.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pawlbroker/pawl/sim/film"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 )
 
 // lastingHarms has a count for each of harmNames.
@@ -116,7 +116,7 @@ func (t totals) check() error {
 	return nil
 }
 
-func (t totals) table() film.Table {
+func (t totals) table() timeline.Table {
 	row := func(build string, f Figures) []string {
 		cells := []string{build}
 		for _, sum := range f {
@@ -124,7 +124,7 @@ func (t totals) table() film.Table {
 		}
 		return cells
 	}
-	return film.Table{
+	return timeline.Table{
 		Title:   fmt.Sprintf("Totals of the %d paired sequences; the first four are seconds of outage", t.sequences),
 		Heading: append([]string{"build"}, headings()[1:]...),
 		Rows:    [][]string{row("this", t.own), row("baseline", t.baseline)},

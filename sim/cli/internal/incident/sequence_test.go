@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
 	"github.com/pawlbroker/pawl/sim"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 func TestSequencesAreValidAndVaried(t *testing.T) {

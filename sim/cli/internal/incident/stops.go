@@ -6,7 +6,7 @@ package incident
 import (
 	"slices"
 
-	"github.com/pawlbroker/pawl/internal/scenariofile"
+	"github.com/pawlbroker/pawl/sim/scenariofile"
 )
 
 // metadataLog stands for the controller among the topics that stop.

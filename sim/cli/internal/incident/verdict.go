@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/pawlbroker/pawl/sim"
-	"github.com/pawlbroker/pawl/sim/film"
 	"github.com/pawlbroker/pawl/sim/internal/measure"
+	"github.com/pawlbroker/pawl/sim/internal/timeline"
 )
 
 // The checks of the verdict. Unlike those of a run, they cannot be skipped.
@@ -87,13 +87,13 @@ func (r Result) cellOutcome(topic string) (worst cellOutcome) {
 }
 
 // outcomesByMode has a table for the power cuts that leave all disks intact, and one for the others.
-func (rep *Report) outcomesByMode() (tables []film.Table) {
+func (rep *Report) outcomesByMode() (tables []timeline.Table) {
 	for _, isDamaged := range []bool{false, true} {
 		results := slices.DeleteFunc(slices.Clone(rep.Incidents), func(r Result) bool {
 			return slices.ContainsFunc(r.incident.cut.fates, fate.isDamaged) != isDamaged
 		})
 		disks := map[bool]string{false: "intact disks", true: "one damaged disk"}[isDamaged]
-		t := film.Table{Title: fmt.Sprintf("Power cuts with %s: %d", disks, len(results)), Heading: append([]string{"topic"}, cellHeadings[:]...)}
+		t := timeline.Table{Title: fmt.Sprintf("Power cuts with %s: %d", disks, len(results)), Heading: append([]string{"topic"}, cellHeadings[:]...)}
 		for _, m := range modes() {
 			var counts [cellOutcomes]int
 			for _, r := range results {

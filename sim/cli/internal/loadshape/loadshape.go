@@ -9,7 +9,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/textfile"
+	"github.com/pawlbroker/pawl/internal/textfile"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/gate"
+	"github.com/pawlbroker/pawl/broker/access/gate"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 

@@ -12,7 +12,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/broker/backup"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"

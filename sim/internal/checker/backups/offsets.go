@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/broker/backup"
 	"github.com/pawlbroker/pawl/linearizability/history"
 )
 

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/pawlbroker/pawl/internal/backup"
+	"github.com/pawlbroker/pawl/broker/backup"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

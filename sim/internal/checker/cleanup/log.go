@@ -12,7 +12,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/sim/internal/digest"
 	"github.com/pawlbroker/pawl/storage/codec"
 	"github.com/pawlbroker/pawl/storage/record"
 )

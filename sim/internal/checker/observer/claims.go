@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/storeclaim"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
 	"github.com/pawlbroker/pawl/sim/internal/checker/replication"
 )
 

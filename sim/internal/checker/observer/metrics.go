@@ -2,7 +2,7 @@ package observer
 
 import (
 	"github.com/pawlbroker/pawl/broker"
-	"github.com/pawlbroker/pawl/broker/telemetry"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/storage/job"
 )

@@ -16,7 +16,7 @@ import (
 
 const checkNameCandidacy = "a candidate reports the log that it has"
 
-// The heartbeat's tagged field for such reports, and the size of each. broker/internal/control/candidate has the format.
+// The heartbeat's tagged field for such reports, and the size of each. broker/controller/candidate has the format.
 const (
 	tagCandidateLogs  = wire.FirstTag + 70
 	candidateLogBytes = 68

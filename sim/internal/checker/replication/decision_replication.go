@@ -1,6 +1,6 @@
 package replication
 
-// This file checks the decisions of leaders and followers about each other. broker/replica/PROTOCOL.md has the rules.
+// This file checks the decisions of leaders and followers about each other. broker/partition/replica/PROTOCOL.md has the rules.
 
 import (
 	"slices"

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/broker/group"
+	"github.com/pawlbroker/pawl/broker/coordinator/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/codec"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/pawlbroker/pawl/broker/group"
-	"github.com/pawlbroker/pawl/sim/digest"
+	"github.com/pawlbroker/pawl/broker/coordinator/group"
+	"github.com/pawlbroker/pawl/sim/internal/digest"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/pawlbroker/pawl/internal/remotelog"
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/sim/internal/checker/cleanup"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pawlbroker/pawl/storage/assert"
+	"github.com/pawlbroker/pawl/internal/assert"
 )
 
 // The names of the checks.

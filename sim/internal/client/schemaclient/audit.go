@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/metadata"
-	"github.com/pawlbroker/pawl/internal/kclient"
-	"github.com/pawlbroker/pawl/internal/registry"
+	"github.com/pawlbroker/pawl/broker/registry"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/internal/registry"
-	rw "github.com/pawlbroker/pawl/internal/registry/registrywire"
-	"github.com/pawlbroker/pawl/internal/registry/schema"
-	"github.com/pawlbroker/pawl/internal/registry/schema/avro"
+	"github.com/pawlbroker/pawl/broker/registry"
+	rw "github.com/pawlbroker/pawl/broker/registry/registrywire"
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/avro"
 	"github.com/pawlbroker/pawl/sim/internal/checker/schemas"
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/client/sequential"

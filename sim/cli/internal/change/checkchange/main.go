@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/pawlbroker/pawl/sim/cli/internal/change"
-	"github.com/pawlbroker/pawl/sim/zoo"
+	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
 func main() {
@@ -33,7 +33,7 @@ func run(args []string) error {
 		c.WriteGaps(os.Stdout)
 		return fmt.Errorf("untested: no simulated code differs from %s", base)
 	}
-	if _, err := (zoo.Mutant{ID: "overlay", Edits: c.Edits}).Overlay(".", dir); err != nil {
+	if _, err := (mutants.Mutant{ID: "overlay", Edits: c.Edits}).Overlay(".", dir); err != nil {
 		return err
 	}
 	text, err := json.Marshal(c)

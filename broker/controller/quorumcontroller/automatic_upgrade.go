@@ -1,0 +1,60 @@
+package quorumcontroller
+
+// The active controller raises the feature level once all nodes have supported a higher one for Config.UpgradeDelay. The
+// time is not stored, because an older release could not reset it after a rollback. So a new
+// controller begins the wait again.
+
+import (
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/controller"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/assert"
+)
+
+const upgradeChecksPerDelay = 100
+
+// automaticUpgrade is the wait for a higher level.
+type automaticUpgrade struct {
+	// All nodes were seen to support level at since, and none has reported a lower one afterwards. It is zero until then.
+	level   metadata.FeatureLevel
+	since   clock.Instant
+	checkAt clock.Instant
+}
+
+// observe takes the highest level that some node supports.
+func (u *automaticUpgrade) observe(supported metadata.FeatureLevel) {
+	if supported < u.level {
+		u.level = 0
+	}
+}
+
+func (o *Office) upgradeIfDue(now clock.Instant, out *Out) {
+	u := &o.reports.upgrade
+	if !o.runsTimers() || now < u.checkAt {
+		return
+	}
+	image := o.log.ProposedImage()
+	current, level := image.FeatureLevel(), o.maxLevel()
+	if current >= level || o.cfg.UpgradeDelay == 0 {
+		u.checkAt = clock.Never
+		return
+	}
+	u.checkAt = now.Add(o.cfg.UpgradeDelay / upgradeChecksPerDelay)
+	for _, s := range o.supportedLevels(image, now.Add(-reportTTL)) {
+		level = min(level, s.MaxLevel)
+	}
+	switch {
+	case level <= current || o.Disputed() != nil:
+	case level != u.level:
+		u.level, u.since = level, now
+	case now.Sub(u.since) >= o.cfg.UpgradeDelay:
+		assert.Reached("office: feature level raised automatically")
+		out.Lines = append(out.Lines, Line{
+			Level: slog.LevelInfo, Text: "raising the feature level, which all nodes have long supported",
+			Attrs: []slog.Attr{slog.Int(metadata.FeatureName, int(level))},
+		})
+		o.propose(controller.Result{Records: o.controller.RaiseLevel(image, level)}.Batches(), pendingResponse{}, now, out)
+	}
+}

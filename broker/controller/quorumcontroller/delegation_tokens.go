@@ -1,0 +1,19 @@
+package quorumcontroller
+
+import (
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/assert"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+// sweepTokens removes expired delegation tokens. Each heartbeat calls it.
+func (o *Office) sweepTokens(now clock.Instant, clusterTime record.Timestamp, out *Out) {
+	if !o.runsTimers() {
+		return
+	}
+	if removals := o.tokens.Sweep(o.log.ProposedImage(), now, clusterTime); len(removals) > 0 {
+		assert.Reached("office: expired delegation tokens removed")
+		o.propose([][]metadata.Record{removals}, pendingResponse{}, now, out)
+	}
+}

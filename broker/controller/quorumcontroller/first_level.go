@@ -1,0 +1,61 @@
+package quorumcontroller
+
+// A controller that finds no feature level, or one below the floor, raises it before it decides anything else. It waits
+// for no other node. So metadata that has a broker's current registration is never below the floor.
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/internal/assert"
+)
+
+// IsBelowFloor reports whether this node cannot run on image.
+func (o *Office) IsBelowFloor(image metadata.Image) bool {
+	return image.StoredLevel() < min(metadata.FloorLevel, o.maxLevel())
+}
+
+// ensureLevel reports whether the controller may decide. It stops the node if a migration lacks the operator's consent.
+func (o *Office) ensureLevel(now clock.Instant, out *Out) bool {
+	image := o.log.ProposedImage()
+	level := min(cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel), o.maxLevel())
+	switch {
+	case !o.IsBelowFloor(image):
+		return true
+	case !o.log.Quorum().AcceptsProposals():
+		return false
+	case !o.cfg.Upgrade && !image.MigratesUnasked(o.IsSoleVoter()):
+		out.Err = metadata.MigrationError(image.StoredLevel())
+		return false
+	case image.MigrationHolds() && level < metadata.NewestLevel:
+		out.Err = fmt.Errorf("%w beyond %s %d, at which release %s could start and delete the records that the migration holds; remove %s",
+			metadata.ErrNeedsMigration, metadata.FeatureName, level, metadata.FloorRelease, metadata.PinConfig)
+		return false
+	}
+	migration := image.Migration()
+	if image.BrokerCount() > 0 {
+		assert.Reached("office: metadata migrated")
+		logMigration(image, level, migration, out)
+	}
+	o.propose([][]metadata.Record{append(o.controller.RaiseLevel(image, level), migration...)}, pendingResponse{}, now, out)
+	return true
+}
+
+func logMigration(image metadata.Image, level metadata.FeatureLevel, migration []metadata.Record, out *Out) {
+	log := func(text string, attrs ...slog.Attr) {
+		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
+	}
+	log("migrating the metadata, which the old release then cannot open", slog.Int("from", int(image.StoredLevel())), slog.Int("to", int(level)))
+	for _, r := range migration {
+		switch r := r.(type) {
+		case *metadata.SetTrash:
+			t, _ := image.TopicByID(r.Topic)
+			log("renaming a topic whose name is now reserved", slog.String("topic", t.Name), slog.String("to", r.Name))
+		case *metadata.ConfigureBroker:
+			log("retention, compaction and the expiry of offsets are suspended until you release them; see pawl cluster health")
+		}
+	}
+}

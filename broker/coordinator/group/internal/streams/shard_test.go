@@ -1,0 +1,19 @@
+package streams
+
+import (
+	"math/rand/v2"
+
+	"github.com/pawlbroker/pawl/broker/coordinator/group/internal/classic"
+	"github.com/pawlbroker/pawl/broker/coordinator/group/internal/offsets"
+	"github.com/pawlbroker/pawl/broker/coordinator/group/internal/shard"
+	"github.com/pawlbroker/pawl/broker/metadata"
+)
+
+func newShard(cfg shard.Config, rng *rand.Rand, image metadata.Image) *shard.Shard {
+	s := &shard.Shard{Config: cfg, Rand: rng, Image: image}
+	s.Protocols = []shard.Protocol{classic.New(s), New(s)}
+	s.Offsets = offsets.New(s)
+	return s
+}
+
+func groupsOf(s *shard.Shard) *Groups { return shard.PartOf[*Groups](s) }

@@ -1,0 +1,56 @@
+package transaction
+
+// A backup copies each partition up to an offset. Those offsets, called its cut, must not split a committed transaction,
+// so the backup pauses commits while it reads them. It also fetches each shard's backupwire.Commits before and after: if
+// they are equal, no commit was decided in between. Only that comparison makes the cut consistent, so a pause need not
+// survive a failover.
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/internal/component"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/internal/assert"
+)
+
+var errCommitsPaused = fmt.Errorf("%w: commits are paused for a backup", wire.ErrConcurrentTransactions)
+
+// listShard serves a ListTransactions request that names this shard. If a tagged field asks for a pause, it pauses
+// commits for that long, and returns the shard's Commits instead of a list.
+func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at moment, _ *effects) (*kmsg.ListTransactionsResponse, error) {
+	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
+	switch {
+	case !pauses:
+		resp, list := listTransactions(req, at)
+		if list != nil {
+			list(s, new(component.Sweep), nil, resp)
+		}
+		return resp, nil
+	case millis < 0 || millis > backupwire.MaxPauseMillis:
+		return nil, metadata.ErrInvalidRequest
+	}
+	s.pausedUntil = at.Now.Add(time.Duration(millis) * time.Millisecond)
+	commits := backupwire.Commits{CoordinatorEpoch: int32(s.epoch), Position: int64(s.commitPosition)}
+	for id := range s.completions { //pawl:unordered a count
+		if s.entries[id].status == prepareCommit {
+			commits.Unfinished++
+		}
+	}
+	resp := &kmsg.ListTransactionsResponse{Version: req.Version}
+	commits.Set(&resp.UnknownTags)
+	return resp, nil
+}
+
+// checkNotPaused returns a retriable error while commits are paused.
+func (s *shard) checkNotPaused(at moment) error {
+	if at.Now < s.pausedUntil {
+		assert.Reached("transaction: commit rejected during a backup's cut")
+		return errCommitsPaused
+	}
+	return nil
+}

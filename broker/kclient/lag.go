@@ -1,0 +1,193 @@
+package kclient
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/pawlbroker/pawl/broker/monitor/grouplag"
+)
+
+// Position is a group's progress in one partition. A number is -1 if it is unknown.
+type Position struct {
+	Route     Route
+	Members   []string // only a share group assigns a partition to several
+	Committed int64    // the start offset of a share group; also -1 if there is none
+	End       int64    // the high watermark
+	// HasRecords is false if the log is empty, even if it once had records.
+	HasRecords bool
+	// Lag counts the offsets that the group has yet to finish and that the log still has. Lost counts those that were
+	// deleted first, and is 0 if that is unknown.
+	Lag, Lost int64
+	// OffsetErr is why Committed is unknown, and LogErr why an end of the log is.
+	OffsetErr, LogErr error
+
+	reader     grouplag.Reader
+	noPosition bool // Lag is unknown only because there is no commit, and the leader knows no position
+}
+
+// LoadOffsets sets the Offsets of groups, with the names of their topics.
+func (c *Client) LoadOffsets(groups ...*Group) {
+	c.eachBatch(groups, func(batch []*Group, ids []string) {
+		read := c.CommittedOffsets
+		if batch[0].Type == Share {
+			read = c.ShareOffsets
+		}
+		results, err := read(batch[0].Coordinator, ids...)
+		c.nameTopics(results)
+		byID := map[string]GroupOffsets{}
+		for _, result := range results {
+			byID[result.Group] = result
+		}
+		for _, g := range batch {
+			var ok bool
+			if g.Offsets, ok = byID[g.ID]; !ok {
+				g.Offsets.Err = cmp.Or(err, ErrIncomplete)
+			}
+		}
+	})
+}
+
+// nameTopics adds the names that OffsetFetch omits from version 10 on.
+func (c *Client) nameTopics(groups []GroupOffsets) {
+	var ids [][16]byte
+	seen := map[[16]byte]bool{}
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if o.Topic == "" && !seen[o.TopicID] {
+				ids, seen[o.TopicID] = append(ids, o.TopicID), true
+			}
+		}
+	}
+	names, err := c.topicNames(ids)
+	for i := range groups {
+		g := &groups[i]
+		for j := range g.Offsets {
+			o := &g.Offsets[j]
+			if o.Topic = cmp.Or(o.Topic, names[o.TopicID]); o.Topic == "" {
+				o.Err, g.Err = kerr.UnknownTopicID, cmp.Or(g.Err, err)
+			}
+		}
+	}
+}
+
+// MeasureLag sets the Positions of groups, after Describe and LoadOffsets. Of the partitions that include selects, a
+// group has one in those with an offset, in those of its members and, once subscribing consumers have all stopped, in
+// every partition of their topics.
+func (c *Client) MeasureLag(include func(TopicPartition) bool, groups ...*Group) {
+	var names []string
+	for _, g := range groups {
+		names = append(names, g.committedTopics()...)
+	}
+	topics, _ := c.Topics(names...) // after an error, a topic has no partitions
+	var partitions []TopicPartition
+	uncommitted := map[TopicPartition][]grouplag.Reader{}
+	for _, g := range groups {
+		g.Positions = slices.DeleteFunc(g.newPositions(topics), func(p *Position) bool { return !include(p.Route.TopicPartition) })
+		for _, p := range g.Positions {
+			tp := p.Route.TopicPartition
+			partitions = append(partitions, tp)
+			if p.Committed < 0 {
+				uncommitted[tp] = append(uncommitted[tp], p.reader)
+			}
+		}
+	}
+	routes := c.Routes(partitions...)
+	starts, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Earliest}) // each result has its error
+	ends, _ := c.ListOffsets(routes, OffsetQuery{Timestamp: Latest, Readers: uncommitted})
+	i := 0
+	for _, g := range groups {
+		for _, p := range g.Positions {
+			p.Route, p.End, p.LogErr = routes[i], ends[i].Offset, cmp.Or(starts[i].Err, ends[i].Err)
+			if g.Offsets.Err == nil && p.OffsetErr == nil && p.LogErr == nil {
+				p.measure(g.Type, starts[i].Offset, ends[i].Fetched)
+			}
+			i++
+		}
+	}
+}
+
+// committedTopics returns the topics in which a consumer has committed an offset.
+func (g *Group) committedTopics() (names []string) {
+	for _, o := range g.Offsets.Offsets {
+		if g.Type != Share && o.Err == nil && o.Offset >= 0 {
+			names = append(names, o.Topic)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// newPositions returns what the coordinator knows of the group's positions. topics includes its committedTopics.
+func (g *Group) newPositions(topics map[string]*Topic) (positions []*Position) {
+	byPartition := map[TopicPartition]*Position{}
+	unassigned := grouplag.Reader{Group: grouplag.GroupOf(g.ID)}
+	at := func(tp TopicPartition) *Position {
+		if byPartition[tp] == nil {
+			byPartition[tp] = &Position{Route: Route{TopicPartition: tp}, Committed: -1, Lag: -1, reader: unassigned}
+			positions = append(positions, byPartition[tp])
+		}
+		return byPartition[tp]
+	}
+	subscribes := g.Type == Consumer || g.Type == Streams || g.protocolType == "consumer"
+	if subscribes && len(g.Members) == 0 {
+		for _, name := range g.committedTopics() {
+			for index := range topics[name].Leaders {
+				at(TopicPartition{name, int32(index)})
+			}
+		}
+	}
+	for _, m := range g.Members {
+		for _, tp := range m.Assignment {
+			p := at(tp)
+			p.Members = append(p.Members, m.ID)
+			p.reader.Consumer = grouplag.ConsumerOf(m.ClientID, m.Host)
+		}
+	}
+	for _, o := range g.Offsets.Offsets {
+		p := at(o.TopicPartition)
+		if p.OffsetErr = o.Err; o.Err != nil || o.Offset < 0 {
+			continue
+		}
+		p.Committed = o.Offset
+		if g.Type == Share {
+			p.Lag = o.ShareLag
+		}
+	}
+	slices.SortStableFunc(positions, func(a, b *Position) int { return a.Route.Compare(b.Route.TopicPartition) })
+	return positions
+}
+
+func (p *Position) measure(groupType string, logStart int64, fetched FetchOffsets) {
+	p.HasRecords = logStart < p.End
+	switch {
+	case groupType != Share && p.Committed < 0:
+		p.Lag, _ = grouplag.Records(fetched.Of(p.reader), logStart, p.End)
+		p.noPosition = p.Lag < 0
+	case groupType != Share:
+		p.Lag, p.Lost = grouplag.Records(p.Committed, logStart, p.End)
+	case p.Lag >= 0:
+		// A share group may have finished records beyond its start offset, so its position follows from the unfinished ones.
+		p.Lag, p.Lost = grouplag.Records(max(p.End-p.Lag, 0), logStart, p.End)
+	}
+}
+
+// Lag returns the sum of the known lags of the group's positions, and whether it is meaningful: no error has left a lag
+// out, and it is not a 0 that omits a partition.
+func (g *Group) Lag() (sum int64, complete bool) {
+	complete = g.Offsets.Err == nil
+	anyUnknown := false
+	for _, p := range g.Positions {
+		sum += max(p.Lag, 0)
+		complete = complete && (p.Lag >= 0 || p.noPosition)
+		anyUnknown = anyUnknown || p.Lag < 0
+	}
+	return sum, complete && (sum > 0 || !anyUnknown)
+}
+
+// LagIsLowerBound reports whether Lag omits a partition, or counts from a position that the group has not committed.
+func (g *Group) LagIsLowerBound() bool {
+	return g.Offsets.Err != nil || slices.ContainsFunc(g.Positions, func(p *Position) bool {
+		return p.Lag < 0 || g.Type != Share && p.Committed < 0 && p.HasRecords
+	})
+}

@@ -1,0 +1,222 @@
+package monitor
+
+// This file measures consumer lag, as package grouplag defines it, from offsets and high watermarks of the same moment.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/monitor/grouplag"
+	"github.com/pawlbroker/pawl/broker/monitor/health"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
+	"github.com/pawlbroker/pawl/internal/advice"
+)
+
+// maxCommitsPerLeader bounds the offsets that a coordinator reports to one node.
+const maxCommitsPerLeader = 10_000
+
+// firstFetchIntervals is how many monitor intervals a member without a commit has to reach a partition's leader, after
+// an assignment, an election or a lost connection, before its lag is a problem.
+const firstFetchIntervals = 6
+
+type groupPartition struct {
+	group grouplag.Group
+	topic string
+	index int32
+}
+
+// groupCommits has a group's committed offsets in a topic. The coordinator sends them to
+// the partitions' leader, which knows the log's bounds and retention. For a share group the sender is the share
+// coordinator, which does not know the members.
+type groupCommits struct {
+	Group      string  `json:"group"`
+	Share      bool    `json:"share,omitempty"`
+	Members    int     `json:"members"`
+	Topic      string  `json:"topic"`
+	Partitions []int32 `json:"partitions"`
+	Offsets    []int64 `json:"offsets"`
+	// Consumers has the telemetry.GroupOffset.Consumer of each assigned partition without a commit.
+	Consumers map[int32]uint64 `json:"consumers,omitempty"`
+	// HasCommitted says that the group has committed in some partition of the topic, under any leader.
+	HasCommitted bool `json:"hasCommitted,omitempty"`
+	// ends has the high watermarks, and positions the committed or else the fetch offsets, when the leader got the offsets.
+	positions, ends []int64
+}
+
+// recordPositions pairs offsets that have just arrived with the state of their partitions. That of the next tick would
+// add the traffic of up to an interval to the lag.
+func (m *Monitor) recordPositions(commits []groupCommits) {
+	for i := range commits {
+		c := &commits[i]
+		c.positions, c.ends = slices.Clone(c.Offsets), make([]int64, len(c.Offsets))
+		for j, index := range c.Partitions {
+			var fetched int64
+			fetched, c.ends[j] = m.cfg.Progress(c.Topic, index, c.Consumers[index])
+			if c.Offsets[j] < 0 {
+				c.positions[j] = fetched
+			}
+		}
+	}
+}
+
+// commitsByLeader groups the committed offsets of this coordinator's groups by partition leader. It drops
+// the offsets beyond maxCommitsPerLeader, first the inferred ones, and then those of groups without members.
+func commitsByLeader(s *telemetry.Sample) map[metadata.NodeID][]groupCommits {
+	commits := map[metadata.NodeID][]groupCommits{}
+	counts := map[metadata.NodeID]int{}
+	groups := slices.Concat(s.ShareGroups, s.Groups)
+	slices.SortStableFunc(groups, func(a, b telemetry.Group) int { return cmp.Compare(min(b.Members, 1), min(a.Members, 1)) })
+	leaderOf := func(o telemetry.GroupOffset) (metadata.NodeID, bool) {
+		if t, ok := s.Image.Topic(o.Topic); ok {
+			if p, ok := s.Image.Partition(t.ID, o.Partition); ok {
+				return p.Leader, true
+			}
+		}
+		return 0, false
+	}
+	claimed := map[metadata.NodeID]int{} // by all offsets that are not inferred, and by the inferred ones so far
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if leader, ok := leaderOf(o); ok && !g.Inferred(o) {
+				claimed[leader]++
+			}
+		}
+	}
+	for _, g := range groups {
+		name := truncateName(g.ID)
+		committed := map[string]bool{} // by topic
+		for _, o := range g.Offsets {
+			committed[o.Topic] = committed[o.Topic] || o.Offset >= 0
+		}
+		for _, o := range g.Offsets {
+			leader, ok := leaderOf(o)
+			if !ok || counts[leader] >= maxCommitsPerLeader {
+				continue
+			}
+			if g.Inferred(o) {
+				if claimed[leader] >= maxCommitsPerLeader {
+					continue
+				}
+				claimed[leader]++
+			}
+			list := commits[leader]
+			// A group's offsets are sorted by topic, so only the last entry can be for this group and
+			// topic.
+			if n := len(list); n == 0 || list[n-1].Group != name || list[n-1].Topic != o.Topic {
+				list = append(list, groupCommits{Group: name, Share: g.Share, Members: g.Members, Topic: o.Topic, HasCommitted: committed[o.Topic]})
+			}
+			last := &list[len(list)-1]
+			last.Partitions = append(last.Partitions, o.Partition)
+			last.Offsets = append(last.Offsets, o.Offset)
+			if o.Consumer != 0 {
+				if last.Consumers == nil {
+					last.Consumers = map[int32]uint64{}
+				}
+				last.Consumers[o.Partition] = o.Consumer
+			}
+			commits[leader] = list
+			counts[leader]++
+		}
+	}
+	return commits
+}
+
+// measureLag returns the lag of each group and topic in the partitions that the node leads. For each it also
+// returns a problem about the partition with the most lag, if that is above the threshold. s.Partitions
+// must be filled in; it is sorted by topic and index.
+func (m *Monitor) measureLag(s *telemetry.Sample, commits []groupCommits, threshold int64) (lags []health.GroupLag, problems []health.Problem) {
+	wasDue, wasUnreadFrom := m.firstFetchDue, m.unreadFrom
+	m.firstFetchDue, m.unreadFrom = map[groupPartition]clock.Instant{}, map[groupPartition]int64{}
+	for _, c := range commits {
+		var worst *telemetry.Partition
+		var total int64
+		maxLag := threshold
+		group := grouplag.GroupOf(c.Group)
+		for i, index := range c.Partitions {
+			pos, ok := slices.BinarySearchFunc(s.Partitions, index, func(p telemetry.Partition, index int32) int {
+				return cmp.Or(cmp.Compare(p.Topic, c.Topic), cmp.Compare(p.Index, index))
+			})
+			if !ok || !s.Partitions[pos].Leader {
+				continue
+			}
+			p := &s.Partitions[pos]
+			key, position := groupPartition{group, c.Topic, index}, c.positions[i]
+			// A group that commits what it reads has read nothing beyond its last known position.
+			if c.Offsets[i] < 0 && c.HasCommitted {
+				from, ok := wasUnreadFrom[key]
+				if position > 0 {
+					from = position
+				} else if !ok {
+					from = c.ends[i]
+				}
+				m.unreadFrom[key] = from
+				if position < 0 {
+					position = from
+				}
+			}
+			lag, _ := grouplag.Records(position, p.LogStart, c.ends[i])
+			total += max(lag, 0)
+			if hasNotFetched := c.Offsets[i] < 0 && c.positions[i] == 0; hasNotFetched {
+				m.firstFetchDue[key] = cmp.Or(wasDue[key], m.lastTick.Add(firstFetchIntervals*m.cfg.Interval))
+				if m.lastTick < m.firstFetchDue[key] {
+					continue
+				}
+			}
+			if lag > maxLag {
+				worst, maxLag = p, lag
+			}
+		}
+		lags = append(lags, health.GroupLag{Group: c.Group, Topic: c.Topic, Lag: total})
+		if worst != nil {
+			problems = append(problems, lagProblem(c, worst, maxLag, threshold))
+		}
+	}
+	return lags, problems
+}
+
+// LastPosition returns the offset from which the alert counts a group's lag in a partition that this node leads, if the
+// group has neither a commit nor a fetch offset there. It is grouplag.Unknown if the alert counts nothing.
+func (m *Monitor) LastPosition(group grouplag.Group, topic string, index int32) int64 {
+	if from, ok := m.unreadFrom[groupPartition{group, topic, index}]; ok {
+		return from
+	}
+	return grouplag.Unknown
+}
+
+// lagProblem describes a group's lag in one partition.
+func lagProblem(c groupCommits, partition *telemetry.Partition, lag, threshold int64) health.Problem {
+	p := health.Problem{
+		Kind:     health.ConsumerLag,
+		Resource: health.Resource{Group: c.Group, Topic: c.Topic, Partition: new(partition.Index)},
+		Text:     fmt.Sprintf("the lag is %d records, above %d", lag, threshold),
+		Cause:    "the consumers are slower than the producers, or do not commit",
+		Evidence: []string{fmt.Sprintf("high watermark: %d", partition.HighWatermark), fmt.Sprintf("members: %d", c.Members)},
+	}
+	i := slices.Index(c.Partitions, partition.Index)
+	if c.positions[i] < 0 {
+		p.Text = fmt.Sprintf("the lag is at least %d records, above %d", lag, threshold)
+	}
+	next := advice.New("check them with `pawl group describe %s`, or add consumers", groupArgument(c.Group))
+	switch {
+	case c.Share:
+		p.Cause = "the share consumers are stopped or slower than the producers, or an unfinished record holds up the partition"
+		p.Evidence = p.Evidence[:1] // the number of members is not known
+	case c.Members == 0:
+		p.Cause = "the group has no members"
+		next = advice.New("start its consumers, or remove it with `pawl group delete %s`", groupArgument(c.Group))
+	case c.Offsets[i] < 0:
+		p.Cause = "the partition's consumer has committed no offset, and is not known to have fetched these records"
+		next = advice.New("find it with `pawl group describe %s`, and check whether it hangs", groupArgument(c.Group))
+	}
+	return advised(p, next)
+}
+
+func totalLag(lags []health.GroupLag) (total int64) {
+	for _, l := range lags {
+		total += l.Lag
+	}
+	return total
+}

@@ -1,0 +1,242 @@
+package avro
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/big"
+	"strings"
+	"testing"
+
+	twmb "github.com/twmb/avro"
+	"pgregory.net/rapid"
+
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+)
+
+const (
+	amount       = `{'type':'bytes','logicalType':'decimal','precision':6,'scale':2}`
+	wideAmount   = `{'type':'bytes','logicalType':'decimal','precision':38,'scale':2}`
+	fixedAmount  = `{'type':'fixed','name':'F','size':4,'logicalType':'decimal','precision':9,'scale':2}`
+	bigDecimal   = `{'type':'bytes','logicalType':'big-decimal'}`
+	stringUUID   = `{'type':'string','logicalType':'uuid'}`
+	fixedUUID    = `{'type':'fixed','name':'U','size':16,'logicalType':'uuid'}`
+	duration     = `{'type':'fixed','name':'D','size':12,'logicalType':'duration'}`
+	date         = `{'type':'int','logicalType':'date'}`
+	timeMillis   = `{'type':'int','logicalType':'time-millis'}`
+	exampleUUID  = "00010203-0405-0607-0809-0a0b0c0d0e0f"
+	exampleBytes = "\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"
+)
+
+var notations = []schema.Notation{schema.Standard, schema.Numeric, schema.Readable}
+
+func long(logicalType string) string { return `{'type':'long','logicalType':'` + logicalType + `'}` }
+
+func TestLogicalTypes(t *testing.T) {
+	count := func(i int64) string { return string(binary.AppendVarint(nil, i)) }
+	for _, c := range []struct{ schema, input, payload, readable string }{
+		{amount, `12.50`, "\x04\xe2", `12.50`},
+		{amount, `12.5`, "\x04\xe2", `12.50`},
+		{amount, `1.25000e1`, "\x04\xe2", `12.50`},
+		{amount, `'\u0004â'`, "\x04\xe2", `12.50`},
+		{amount, `1`, "\x64", `1.00`},
+		{amount, `123.45`, "09", `123.45`},
+		{amount, `1.28`, "\x00\x80", `1.28`},
+		{amount, `-1.28`, "\x80", `-1.28`},
+		{amount, `-0.0`, "\x00", `0.00`},
+		{amount, `9999.99`, "\x0f\x42\x3f", `9999.99`},
+		{fixedAmount, `-0.01`, "\xff\xff\xff\xff", `-0.01`},
+		{fixedAmount, `0.01`, "\x00\x00\x00\x01", `0.01`},
+		{bigDecimal, `12.50`, "\x04\x04\xe2\x04", `12.50`},
+		{bigDecimal, `-1e3`, "\x02\xff\x05", `-1e3`},
+		{stringUUID, `'` + exampleUUID + `'`, "\x48" + exampleUUID, `'` + exampleUUID + `'`},
+		{fixedUUID, `'` + strings.ToUpper(exampleUUID) + `'`, exampleBytes, `'` + exampleUUID + `'`},
+		{duration, `{'days':2,'milliseconds':256}`, "\x00\x00\x00\x00\x02\x00\x00\x00\x00\x01\x00\x00", `{'months':0,'days':2,'milliseconds':256}`},
+		{date, `'2026-03-01'`, count(20513), `'2026-03-01'`},
+		{date, `-1.0`, count(-1), `'1969-12-31'`},
+		{timeMillis, `'23:59:59.999'`, count(86399999), `'23:59:59.999'`},
+		{long("time-micros"), `'00:00:01'`, count(1e6), `'00:00:01'`},
+		{long("timestamp-millis"), `'2023-11-14 23:13:20+01:00'`, count(17e11), `'2023-11-14T22:13:20Z'`},
+		{long("timestamp-millis"), `9223372036854775807`, count(math.MaxInt64), `9223372036854775807`},
+		{long("timestamp-micros"), `'1969-12-31T23:59:59.999999Z'`, count(-1), `'1969-12-31T23:59:59.999999Z'`},
+		{long("timestamp-nanos"), `-9223372036854775808`, count(math.MinInt64), `'1677-09-21T00:12:43.145224192Z'`},
+		{long("local-timestamp-millis"), `'1970-01-01T00:00:00.5'`, count(500), `'1970-01-01T00:00:00.5'`},
+		{long("local-timestamp-micros"), `500`, count(500), `'1970-01-01T00:00:00.0005'`},
+		{long("local-timestamp-nanos"), `'1970-01-01T00:00:01'`, count(1e9), `'1970-01-01T00:00:01'`},
+
+		{`['null',` + amount + `]`, `12.5`, "\x02\x04\x04\xe2", `{'bytes':12.50}`},
+		{`['double',` + amount + `]`, `0`, strings.Repeat("\x00", 9), `{'double':0}`},
+		{`['string',` + date + `]`, `'2026-03-01'`, "\x00\x142026-03-01", `{'string':'2026-03-01'}`},
+		{`['string',` + fixedUUID + `]`, `'` + exampleUUID + `'`, "\x00\x48" + exampleUUID, `{'string':'` + exampleUUID + `'}`},
+		{record("R", `{'name':'a','type':`+amount+`,'default':'09'}`), `{}`, "\x0409", `{'a':123.45}`},
+
+		// An unknown or invalid logical type is ignored.
+		{long("date"), `1`, count(1), `1`},
+		{`{'type':'bytes','logicalType':'decimal'}`, `'1'`, "1", `'1'`},
+		{`{'type':'bytes','logicalType':'decimal','precision':1,'scale':2}`, `'1'`, "1", `'1'`},
+		{`{'type':'fixed','name':'F','size':1,'logicalType':'decimal','precision':3}`, `'1'`, "1", `'1'`},
+	} {
+		s := mustParse(t, c.schema)
+		if json, err := s.In(schema.Readable).Decode([]byte(c.payload), 200); string(json) != q(c.readable) {
+			t.Errorf("%q as %s: got %s, %v; want %s", c.payload, c.schema, json, err, c.readable)
+		}
+		for _, notation := range notations {
+			s := s.In(notation)
+			if got := mustEncode(t, s, c.input); string(got) != c.payload {
+				t.Errorf("%s as %s: got %q, want %q", c.input, c.schema, got, c.payload)
+			}
+			json, _ := s.Decode([]byte(c.payload), 200)
+			if got, err := s.Encode(json, ""); string(got) != c.payload {
+				t.Errorf("%s as %s in notation %d: got %q, %v; want %q", json, c.schema, notation, got, err, c.payload)
+			}
+		}
+	}
+}
+
+func TestDefaultNeedNotBeAValueOfItsLogicalType(t *testing.T) {
+	for field, want := range map[string]string{
+		`'type':` + stringUUID + `,'default':''`:                         "\x00",
+		`'type':[` + stringUUID + `,'null'],'default':'none'`:            "\x00\x08none",
+		`'type':` + amount + `,'default':''`:                             "\x00",
+		`'type':{'type':'int','logicalType':'time-millis'},'default':-1`: "\x01",
+	} {
+		s := mustParse(t, record("R", `{'name':'a',`+field+`}`))
+		for _, notation := range notations {
+			if got, err := s.In(notation).Encode([]byte(`{}`), ""); err != nil || string(got) != want {
+				t.Errorf("%s in notation %d: got %q, %v; want %q", field, notation, got, err, want)
+			}
+		}
+	}
+}
+
+func TestNotations(t *testing.T) {
+	s := mustParse(t, record("R", `{'name':'a','type':`+amount+`}`, `{'name':'d','type':`+date+`}`))
+	for notation, want := range map[schema.Notation]string{
+		schema.Standard: `{"a":"09","d":1}`, schema.Numeric: `{"a":123.45,"d":1}`, schema.Readable: `{"a":123.45,"d":"1970-01-02"}`,
+	} {
+		if got, err := s.In(notation).Decode([]byte("\x0409\x02"), 100); string(got) != want {
+			t.Errorf("notation %d: got %s, %v; want %s", notation, got, err, want)
+		}
+	}
+}
+
+func TestForbiddenLogicalValues(t *testing.T) {
+	for _, c := range []struct{ schema, input, want string }{
+		{amount, `'12.50'`, "could be text, or the bytes of the decimal 2112952865.76"},
+		{wideAmount, `'12.50'`, "without quotes"},
+		{wideAmount, `'12.50\n'`, "could be text"},
+		{wideAmount, `'\t12.5\r\n'`, "could be text"},
+		{wideAmount, `' 12.50'`, "could be text"},
+		{duration, `'P1Y2M3DT40H\n'`, "is not a duration"},
+		{fixedAmount, `'12.5'`, "without quotes"},
+		{`['null',` + wideAmount + `]`, `'-0.5'`, "without quotes"},
+		{record("R", `{'name':'a','type':`+wideAmount+`,'default':'0.00'}`), `{}`, "its default is invalid"},
+		{amount, `''`, "is not a decimal"},
+		{amount, `'€5'`, "is not a decimal"},
+		{amount, `'\u000fB@'`, "10000.00, which exceeds the precision"},
+		{amount, `10000`, "at most 4 digits before the point and 2 after"},
+		{amount, `12.505`, "does not fit"},
+		{amount, `1e999999999`, "does not fit"},
+		{amount, `1e-99999999999`, "does not fit"},
+		{amount, `true`, "expected a JSON number"},
+		{`{'type':'fixed','name':'F','size':2147483647,'logicalType':'decimal','precision':3}`, `1`, "too much work"},
+		{bigDecimal, `'12.50'`, "without quotes"},
+		{bigDecimal, `'0.123456789012345678901234'`, "without quotes"},
+		{bigDecimal, strings.Repeat("1", maxDecimalDigits+1), "more than 1000 digits"},
+		{stringUUID, `'order-7'`, "is not a uuid"},
+		{fixedUUID, `'` + exampleUUID[1:] + `x'`, "is not a uuid"},
+		{duration, `'P1Y2M3DT4H5M'`, "is not a duration"},
+		{duration, `{'days':-1}`, "whole numbers"},
+		{duration, `{'hours':1}`, "whole numbers"},
+		{date, `'2026-02-30'`, "write it as '2026-03-01', or as the days since 1970"},
+		{date, `1700000000000`, "days since 1970"},
+		{timeMillis, `86400000`, "milliseconds since midnight"},
+		{timeMillis, `-1`, "time of day"},
+		{long("timestamp-millis"), `'2026-03-01T14:30:00'`, "write it as '2026-03-01T14:30:00Z'"},
+		{long("timestamp-millis"), `'2026-03-01T14:30:00.0001Z'`, "whole milliseconds"},
+		{long("timestamp-millis"), `'1700000000000'`, "whole milliseconds"},
+		{long("timestamp-nanos"), `'2026-03-01T14:30:00.0000000001Z'`, "whole nanoseconds"},
+		{long("timestamp-nanos"), `'2263-01-01T00:00:00Z'`, "whole nanoseconds"},
+		{long("local-timestamp-millis"), `'2026-03-01T14:30:00Z'`, "write it as '2026-03-01T14:30:00'"},
+	} {
+		for _, notation := range notations {
+			_, err := mustParse(t, c.schema).In(notation).Encode([]byte(q(c.input)), "")
+			wantError(t, err, schema.ErrMismatch, c.want)
+		}
+	}
+}
+
+func TestOnlyTheStandardNotationTakesTextAsADecimalsBytes(t *testing.T) {
+	s := mustParse(t, wideAmount)
+	for _, input := range []string{`"1"`, `"09"`, `"12,50"`, `"£5"`, `"NaN"`, `"12\n"`, `"N/A\r\n"`, `"12.50¢"`, `"12.50\u0000"`} {
+		mustEncode(t, s, input)
+		_, err := s.In(schema.Numeric).Encode([]byte(input), "")
+		wantError(t, err, schema.ErrMismatch, "could be text")
+	}
+}
+
+// What other writers have stored stays valid and readable, even if its logical type forbids it.
+func TestForbiddenLogicalValuesAreDecoded(t *testing.T) {
+	for _, c := range []struct{ schema, payload, want string }{
+		{amount, "12.50", `2112952865.76`},
+		{amount, "", `""`},
+		{amount, strings.Repeat("a", 500), `"` + strings.Repeat("a", 500) + `"`},
+		{bigDecimal, "12.50", `"12.50"`},
+		{stringUUID, "\x02a", `"a"`},
+		{timeMillis, "\x01", `-1`},
+	} {
+		s := mustParse(t, c.schema).In(schema.Readable)
+		if err := s.Validate([]byte(c.payload)); err != nil {
+			t.Error(err)
+		}
+		if got, err := s.Decode([]byte(c.payload), 1000); string(got) != c.want {
+			t.Errorf("%q as %s: got %s, %v", c.payload, c.schema, got, err)
+		}
+	}
+}
+
+func TestDecimalsAgreeWithTheLibrary(t *testing.T) {
+	text := record("R", `{'name':'a','type':`+wideAmount+`}`)
+	s, library := mustParse(t, text).In(schema.Numeric), twmb.MustParse(text)
+	rapid.Check(t, func(t *rapid.T) {
+		literal := rapid.StringMatching(`-?[1-9][0-9]{0,35}\.[0-9]{2}`).Draw(t, "amount")
+		json := fmt.Sprintf(`{"a":%s}`, literal)
+		payload, err := s.Encode([]byte(json), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		number, _ := new(big.Rat).SetString(literal)
+		if want, err := library.Encode(map[string]any{"a": number}); !bytes.Equal(payload, want) {
+			t.Fatalf("got %x; twmb/avro encodes %x, %v", payload, want, err)
+		}
+		if got, err := s.Decode(payload, 100); string(got) != json {
+			t.Fatalf("got %s, %v", got, err)
+		}
+	})
+}
+
+// FuzzLogicalTypes checks that whatever is encoded comes back unchanged through the notations that print natural forms.
+func FuzzLogicalTypes(f *testing.F) {
+	var schemas []schema.Schema
+	for _, text := range []string{amount, fixedAmount, bigDecimal, fixedUUID, duration, date, timeMillis, long("timestamp-nanos"), long("local-timestamp-millis")} {
+		schemas = append(schemas, mustParse(f, text))
+	}
+	for _, json := range []string{`12.5`, `-1e3`, `"\u0004â"`, `"2026-03-01T14:30:00.5+01:00"`, `"14:30:00"`, `{"days":1}`, `"` + exampleUUID + `"`} {
+		f.Add(json)
+	}
+	f.Fuzz(func(t *testing.T, json string) {
+		for _, s := range schemas {
+			payload, err := s.Encode([]byte(json), "")
+			if err != nil {
+				continue
+			}
+			s = s.In(schema.Readable)
+			first, _ := s.Decode(payload, math.MaxInt32)
+			again, err := s.Encode(first, "")
+			if second, _ := s.Decode(again, math.MaxInt32); err != nil || !bytes.Equal(first, second) {
+				t.Fatalf("%s as %s reads as %s, and then as %s: %v", json, s.Text(), first, second, err)
+			}
+		}
+	})
+}

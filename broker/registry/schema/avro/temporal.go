@@ -1,0 +1,105 @@
+package avro
+
+import (
+	"encoding/binary"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/registry/schema/jsontext"
+)
+
+// This file has the logical types for dates and times. Each counts units since 1970-01-01T00:00:00, and its natural form
+// is the text of RFC 3339 or a part of that.
+
+const (
+	day             = 24 * time.Hour
+	timeLayout      = "15:04:05.999999999"
+	localLayout     = time.DateOnly + "T" + timeLayout
+	timestampLayout = time.RFC3339Nano
+)
+
+type temporalType struct {
+	kind   kind // that it annotates
+	unit   time.Duration
+	layout string
+}
+
+var temporalTypes = map[string]*temporalType{
+	"date":                   {kindInt, day, time.DateOnly},
+	"time-millis":            {kindInt, time.Millisecond, timeLayout},
+	"time-micros":            {kindLong, time.Microsecond, timeLayout},
+	"timestamp-millis":       {kindLong, time.Millisecond, timestampLayout},
+	"timestamp-micros":       {kindLong, time.Microsecond, timestampLayout},
+	"timestamp-nanos":        {kindLong, time.Nanosecond, timestampLayout},
+	"local-timestamp-millis": {kindLong, time.Millisecond, localLayout},
+	"local-timestamp-micros": {kindLong, time.Microsecond, localLayout},
+	"local-timestamp-nanos":  {kindLong, time.Nanosecond, localLayout},
+}
+
+var unitNames = map[time.Duration]string{day: "days", time.Millisecond: "milliseconds", time.Microsecond: "microseconds", time.Nanosecond: "nanoseconds"}
+
+// belowNanoseconds matches the digits that time.Parse would drop.
+var belowNanoseconds = regexp.MustCompile(`[.,]\d{9}0*[1-9]`)
+
+func (*temporalType) naturalKind() jsontext.Kind { return jsontext.String }
+
+func (t *temporalType) encode(e *encoder, n *node, v *jsontext.Value) *mismatch {
+	var count int64
+	var ok bool
+	if v.Kind == jsontext.String {
+		count, ok = t.parse(v.Text)
+	} else {
+		count, ok = parseWholeNumber(n.kind, v.Text)
+	}
+	if !ok || !t.permits(count) {
+		what, origin := "date or time", "1970"
+		if t.layout == timeLayout {
+			what, origin = "time of day", "midnight"
+		}
+		example := time.Date(2026, 3, 1, 14, 30, 0, 0, time.UTC).Format(t.layout)
+		return mismatchf("%.50s is not a %s in whole %s; write it as %q, or as the %[3]s since %[5]s", v, what, unitNames[t.unit], example, origin)
+	}
+	e.out = binary.AppendVarint(e.out, count)
+	return nil
+}
+
+// permits reports whether a count is a value of the type. Only a time of day has a narrower range than its kind.
+func (t *temporalType) permits(count int64) bool {
+	return t.layout != timeLayout || 0 <= count && count < int64(day/t.unit)
+}
+
+// parse fails unless the type can hold the time exactly.
+func (t *temporalType) parse(text string) (count int64, ok bool) {
+	const maxTextBytes = 64 // time.Parse would copy a long text into its error
+	if len(text) > maxTextBytes || belowNanoseconds.MatchString(text) {
+		return 0, false
+	}
+	at, err := time.Parse(t.layout, strings.Replace(text, " ", "T", 1)) // RFC 3339 permits the space
+	if t.layout == timeLayout {
+		at = at.AddDate(1970, 0, 0) // from the year 0
+	}
+	if t.unit == day {
+		count = at.Unix() / int64(day/time.Second)
+	} else {
+		count = at.Unix()*int64(time.Second/t.unit) + int64(at.Nanosecond())/int64(t.unit)
+	}
+	return count, err == nil && t.time(count).Equal(at) // not after rounding or an overflow
+}
+
+func (t *temporalType) time(count int64) time.Time {
+	if t.unit == day {
+		return time.Unix(count*int64(day/time.Second), 0).UTC()
+	}
+	perSecond := int64(time.Second / t.unit)
+	return time.Unix(count/perSecond, count%perSecond*int64(t.unit)).UTC()
+}
+
+// format returns the natural form, or "" for a value that RFC 3339 cannot express.
+func (t *temporalType) format(count int64) string {
+	at := t.time(count)
+	if !t.permits(count) || at.Year() < 0 || at.Year() > 9999 {
+		return ""
+	}
+	return `"` + at.Format(t.layout) + `"`
+}

@@ -1,0 +1,233 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/jsontext"
+	"github.com/pawlbroker/pawl/broker/registry/schema/protobuf"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
+)
+
+// This file parses and evaluates the conditions that filter records by field, such as customer.country=DE.
+
+const (
+	maxConditions     = 8
+	maxConditionBytes = 1024
+)
+
+// operators has the longer operators before their prefixes.
+var operators = []string{"!=", "<=", ">=", "=", "<", ">", "~"}
+
+var (
+	// quotedCondition matches the start of a text, up to the end of its first operand, if that is in double quotes.
+	quotedCondition = regexp.MustCompile(`^[^!<>=~]*[!<>=~]+\s*"(?:[^"\\]|\\.)*"`)
+	// mistakenOperator matches what other languages have for an operator.
+	mistakenOperator = regexp.MustCompile(`^(?:[!<>=~]=\s*=|[=~]\s*=|[<>]\s+=|=[<>~]|<>)`)
+	// furtherCondition matches an operand that goes on to another condition, as in "paid or total>5".
+	furtherCondition = regexp.MustCompile(`[\s&|,;][\w.]+\s*(?:[<>=~]|!=)`)
+)
+
+// condition compares a field of a record with a constant.
+type condition struct {
+	part     string   // key, value or header
+	path     []string // member names from the root of the key or value; or only the name of the header
+	operator string
+	operand  string
+}
+
+// splitConditions splits a text at each && that is not inside a quoted operand.
+func splitConditions(text string) (conditions []string) {
+	for {
+		quoted := quotedCondition.FindString(text)
+		first, rest, found := strings.Cut(text[len(quoted):], "&&")
+		conditions = append(conditions, quoted+first)
+		if !found {
+			return conditions
+		}
+		text = rest
+	}
+}
+
+// parseCondition parses FIELD OPERATOR OPERAND. A field that does not start with key, value or header is one
+// of the value.
+func parseCondition(text string) (condition, error) {
+	if len(text) > maxConditionBytes {
+		return condition{}, fmt.Errorf("want at most %d bytes", maxConditionBytes)
+	}
+	at := max(strings.IndexAny(text, "!<>=~"), 0) // without an operator, field is empty
+	field, rest := strings.TrimSpace(text[:at]), text[at:]
+	i := slices.IndexFunc(operators, func(op string) bool { return strings.HasPrefix(rest, op) })
+	if field == "" || i < 0 {
+		return condition{}, errors.New("want a field, one of = != < <= > >= ~ and a value, as in customer.country=DE")
+	}
+	c := condition{part: "value", path: strings.Split(field, "."), operator: operators[i]}
+	if mistaken := mistakenOperator.FindString(rest); mistaken != "" {
+		return condition{}, fmt.Errorf("unknown operator %s; put a value that starts with an operator in double quotes", mistaken)
+	}
+	var err error
+	if c.operand, err = parseOperand(strings.TrimSpace(rest[len(c.operator):])); err != nil {
+		return condition{}, err
+	}
+	switch first := c.path[0]; {
+	case slices.Contains(c.path, ""):
+		return condition{}, fmt.Errorf("field %q has an empty name", field)
+	case first == "header" && len(c.path) == 1:
+		return condition{}, errors.New("want the name of a header, as in header.source=checkout")
+	case first == "header":
+		c.part, c.path = first, []string{strings.Join(c.path[1:], ".")}
+	case first == "key" || first == "value":
+		c.part, c.path = first, c.path[1:]
+	}
+	return c, nil
+}
+
+// parseOperand parses a JSON string or bare text. It rejects bare text that was probably meant as syntax, since that would
+// silently match nothing.
+func parseOperand(text string) (string, error) {
+	switch {
+	case strings.HasPrefix(text, `"`):
+		quoted, err := jsontext.Parse([]byte(text), 1)
+		if err != nil {
+			return "", fmt.Errorf("%s is not one JSON string; conditions are joined by &&", text)
+		}
+		return quoted.Text, nil
+	case strings.IndexAny(text, "'`‘“") == 0:
+		return "", fmt.Errorf(`%s: want double quotes or none, as in status="paid"`, text)
+	case furtherCondition.MatchString(text) || strings.Contains(text, "||"):
+		return "", fmt.Errorf("%s: conditions can be joined only by &&; if that is one value, put it in double quotes", text)
+	}
+	return text, nil
+}
+
+// searchedPart returns what a condition on a key or a value examines. A number is compared with the number that an Avro
+// date or time stores, and any other operand with what the page shows.
+func (c condition) searchedPart() searchedPart {
+	if _, isNumber := jsontext.ParseDecimal(c.operand); isNumber && c.operator != "~" {
+		return searchedPart{serde.Part(c.part), schema.Numeric}
+	}
+	return searchedPart{serde.Part(c.part), schema.Readable}
+}
+
+func (q *query) conditionsParam(name string) (conditions []condition) {
+	var texts []string
+	for _, joined := range q.Values[name] {
+		texts = append(texts, splitConditions(joined)...)
+	}
+	if len(texts) > maxConditions {
+		q.reject("%s: want at most %d conditions", name, maxConditions)
+		return nil
+	}
+	for _, text := range texts {
+		c, err := parseCondition(text)
+		if err != nil {
+			q.reject("%s: %v", name, err)
+		}
+		conditions = append(conditions, c)
+	}
+	return conditions
+}
+
+// fields is a key or a value, parsed for conditions.
+type fields struct {
+	root   *jsontext.Value
+	format schema.Format // of the schema that decoded it, if any
+}
+
+// parseFields parses data as JSON. Anything else is a single string.
+func parseFields(data []byte) fields {
+	if data == nil {
+		return fields{root: &jsontext.Value{Kind: jsontext.Null, Text: "null"}}
+	}
+	// The limit bounds the memory of the tree. Wrapped unions double the depth of a value.
+	if len(data) <= maxDecodedBytes {
+		if root, err := jsontext.Parse(data, 2*schema.MaxDepth); err == nil {
+			return fields{root: root}
+		}
+	}
+	return fields{root: &jsontext.Value{Kind: jsontext.String, Text: string(data)}}
+}
+
+// holdsIn reports whether the condition holds for a scalar at its path. In an array any element may match.
+func (c condition) holdsIn(f fields) bool {
+	return c.holdsAt(f.root, c.path, f.format)
+}
+
+// holdsAt evaluates the condition for what path leads to from v.
+func (c condition) holdsAt(v *jsontext.Value, path []string, format schema.Format) bool {
+	switch {
+	case v.Is(jsontext.Array):
+		return slices.ContainsFunc(v.Items, func(item *jsontext.Value) bool { return c.holdsAt(item, path, format) })
+	case !v.Is(jsontext.Object):
+		return len(path) == 0 && c.holdsFor(v)
+	case len(path) > 0 && v.Get(path[0]) != nil:
+		return c.holdsAt(v.Get(path[0]), path[1:], format)
+	case len(path) > 0 && format == schema.Protobuf: // the path may name a field as the schema does
+		field := v.Get(protobuf.JSONName(path[0]))
+		return field != nil && c.holdsAt(field, path[1:], format)
+	case format == schema.Avro && len(v.Members) == 1: // the path need not name the branch of a union, which wraps its value
+		return c.holdsAt(v.Members[0].Value, path, format)
+	}
+	return false
+}
+
+// holdsFor compares a scalar with the operand.
+func (c condition) holdsFor(scalar *jsontext.Value) bool {
+	// The string "007" differs from 7. But strings are ordered as numbers if possible, since Protobuf's JSON
+	// quotes 64-bit integers.
+	order, numeric := compareNumbers(scalar.Text, c.operand)
+	equal := scalar.Text == c.operand || (scalar.Is(jsontext.Number) && numeric && order == 0)
+	if timeOrder, areTimes := compareTimes(scalar.Text, c.operand); areTimes {
+		order, equal = timeOrder, timeOrder == 0
+	} else if !numeric {
+		order = strings.Compare(scalar.Text, c.operand)
+	}
+	// Null has no order, and a numeric operand is ordered only against a number.
+	_, operandIsNumber := compareNumbers(c.operand, "0")
+	ordered := !scalar.Is(jsontext.Null) && numeric == operandIsNumber
+	switch c.operator {
+	case "=":
+		return equal
+	case "!=":
+		return !equal
+	case "~":
+		return strings.Contains(strings.ToLower(scalar.Text), strings.ToLower(c.operand))
+	case "<":
+		return ordered && order < 0
+	case "<=":
+		return ordered && order <= 0
+	case ">":
+		return ordered && order > 0
+	}
+	return ordered && order >= 0
+}
+
+// compareTimes compares two times of RFC 3339, whatever their zones and fractions. It returns false unless both are such.
+func compareTimes(a, b string) (order int, ok bool) {
+	timeB, err := time.Parse(time.RFC3339, b)
+	if err != nil {
+		return 0, false
+	}
+	timeA, err := time.Parse(time.RFC3339, a)
+	return timeA.Compare(timeB), err == nil
+}
+
+// compareNumbers compares two numbers, exactly unless one is spelled like Infinity or +1. It returns false unless both
+// texts are numbers.
+func compareNumbers(a, b string) (order int, ok bool) {
+	exactA, okA := jsontext.ParseDecimal(a)
+	exactB, okB := jsontext.ParseDecimal(b)
+	if okA && okB {
+		return exactA.Compare(exactB), true
+	}
+	floatA, errA := strconv.ParseFloat(a, 64)
+	floatB, errB := strconv.ParseFloat(b, 64)
+	return cmp.Compare(floatA, floatB), errA == nil && errB == nil
+}

@@ -1,0 +1,74 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pawlbroker/pawl/broker/registry/schema"
+)
+
+func TestConditions(t *testing.T) {
+	const order = `{"id":9007199254740993,"total":12.50,"big":"100","zip":"007","at":"2026-03-01","gift":false,"note":null,
+		"customer":{"name":"Ada <b>","key":"k"},"items":[{"sku":"A"},{"sku":"B"}],"email":{"string":"a@b"},"eq":"=1",
+		"sum":12345678901234567.89,"sent":"2026-03-01T12:00:00.5Z"}`
+	for want, conditions := range map[bool][]string{
+		true: {
+			"id=9007199254740993", "id>9007199254740992", "total=12.5", " total >= 12.5 ", "total<1e2", "big>99", "at>2026-02-28", "at<=2026-03-01",
+			"gift=false", "note=null", "customer.name=Ada <b>", "customer.name~ADA", "value.customer.key=k", "items.sku=B", "items.sku!=A",
+			`zip="007"`, `eq="=1"`, "email=a@b", "email.string=a@b",
+			"sum>12345678901234567.88", "sent=2026-03-01T13:00:00.500+01:00", "sent>2026-03-01T12:00:00Z", "sent>2026-03-01",
+		},
+		false: {
+			"id=9007199254740992", "total>12.5", "zip=7", "missing=1", "missing!=1", "customer=Ada", "id.x=1", "items.sku=C", "gift!=false",
+			"note>1", "note<z", "customer.name>5", "sku=a", "sum=12345678901234567.88",
+		},
+	} {
+		for _, text := range conditions {
+			c, err := parseCondition(text)
+			f := parseFields([]byte(order))
+			f.format = schema.Avro
+			if err != nil || c.holdsIn(f) != want {
+				t.Errorf("%s: want %v, error %v", text, want, err)
+			}
+		}
+	}
+	c, _ := parseCondition("email=a@b")
+	if c.holdsIn(parseFields([]byte(order))) {
+		t.Error("plain JSON has no unions to unwrap")
+	}
+	for _, text := range []string{"", "id", "=1", "a..b=1", "a!1", "a==1", "header=x",
+		"a='paid'", "a=“paid”", `a="paid`, "a=>1", "a<>1", "a>==1", "a=1||b=2", "a=1 and b>2", "a=1 b!=2", "a=1&b=2", `a="1" or b=2`,
+		"a=" + strings.Repeat("x", maxConditionBytes)} {
+		if _, err := parseCondition(text); err == nil {
+			t.Errorf("%.20q was accepted", text)
+		}
+	}
+}
+
+func TestConditionsAreSplitOutsideQuotes(t *testing.T) {
+	for text, want := range map[string]string{
+		`a=paid&&b>590`: `a=paid|b>590`, `a="x && \"&&" && b="&&"`: `a="x && \"&&" | b="&&"`, `a=5"&&b=6"`: `a=5"|b=6"`,
+	} {
+		if got := strings.Join(splitConditions(text), "|"); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func FuzzCondition(f *testing.F) {
+	f.Add("a.b>=1", []byte(`{"a":[{"b":1e999}]}`))
+	f.Add(`key~"\u00e9"`, []byte("\xff"))
+	f.Fuzz(func(t *testing.T, text string, data []byte) {
+		c, err := parseCondition(splitConditions(text)[0])
+		if err != nil {
+			return
+		}
+		holds := func(operator string) bool {
+			c.operator = operator
+			return c.holdsIn(parseFields(data))
+		}
+		if (holds("<") && !holds("<=")) || (holds(">") && !holds(">=")) || (holds("~") && !holds("=") && !holds("!=")) {
+			t.Fatalf("the operators disagree about %q in %q", text, data)
+		}
+	})
+}

@@ -1,4 +1,0 @@
-// The console's rules, for the report's classic scripts and its browser test. See `make check SUITE=console`.
-import rules from "../../../broker/admin/internal/console/eslint.config.js";
-
-export default [...rules, { files: ["*.js"], languageOptions: { sourceType: "script" } }];
