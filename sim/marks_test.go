@@ -68,8 +68,6 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	source := map[string]string{}
 	marksIn(t, "storage", source)
 	marksIn(t, "broker", source)
-	marksIn(t, "broker/backup", source)
-	marksIn(t, "storage/journaldir", source)
 	marksIn(t, "sim/internal/checker", source)
 	listed := map[string]string{}
 	for _, m := range sim.Marks() {

@@ -68,7 +68,7 @@ func advisedCommands(t *testing.T) (formats []string) {
 		}
 		return true
 	}
-	for _, tree := range []string{".", "../../broker", "../../internal"} {
+	for _, tree := range []string{".", "../../broker", "../../internal", "../../sim/scenariofile", "../../storage/journaldir", "../../workloads/chaos"} {
 		err := filepath.WalkDir(tree, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "testdata") {
 				return err

@@ -30,7 +30,7 @@ func TestEachDecisionOfABrokerHasAMutant(t *testing.T) {
 		}
 		check, _, _ := strings.Cut(entry, "**")
 		listed = append(listed, check)
-		mutant, err := mutants.Parse(link[2], readLinked(t, "../../sim/"+link[2]))
+		mutant, err := mutants.Parse(link[2], readLinked(t, "../../../sim/"+link[2]))
 		switch {
 		case err != nil:
 			t.Error(err)

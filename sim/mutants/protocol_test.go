@@ -61,7 +61,7 @@ func TestProtocolRulesHaveMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rare, _ := strings.Cut(readLinked(t, "README.md"), "## Rare mutants")
+	_, rare, _ := strings.Cut(readLinked(t, "../../../sim/mutants/README.md"), "## Rare mutants")
 	rules := rulePattern.FindAllStringSubmatch(readLinked(t, "PROTOCOL.md"), -1)
 	if len(rules) == 0 {
 		t.Error("the page has no rules")

@@ -23,6 +23,7 @@ import (
 	"go/types"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/analysis"
@@ -40,29 +41,26 @@ var Analyzer = &analysis.Analyzer{
 	ResultType: reflect.TypeFor[int](),
 }
 
-// exemptPackages lists the packages under broker, internal and sim that may be nondeterministic, because
-// they do real I/O. The schema formats are exempt because users' schemas and records have floating-point numbers,
-// and their libraries start goroutines. They never run on the event loop, and neither does their memory budget.
-var exemptPackages = []string{
-	"broker/server/host", "broker/server/tcp", "broker/server/internal/peer", "broker/server/internal/socket", "broker/server/standalone", "broker/server/admin",
-	"broker/server/admin/internal/httpproxy", "broker/registry/registryhttp", "broker/registry/registryhttp/schemas", "broker/server/admin/web",
-	"broker/server/internal/history", "internal/testutil/scripttest", "broker/server/security",
-	"broker/server/internal/descriptors", "broker/server/osmount", "broker/server/franz", "internal/testutil/longtest", "internal/testutil/statetest",
-	"internal/sys/memory", "internal/sys/remedy", "broker/server/config/units", "broker/server/internal/handshakes",
-	"internal/sys/samefile", "internal/sys/ports", "internal/sys/process", "internal/sys/procstat", "internal/testutil/rudehttp", "broker/registry/schema",
-	"internal/objstore/backend/azure", "internal/objstore/backend", "internal/objstore/backend/internal/transfer",
-	"sim/cli", "sim/cli/internal/mutate", "sim/playground", "sim/mutants",
-}
+// deterministicTrees are the folders whose packages must be deterministic, apart from those under exemptTrees.
+var (
+	deterministicTrees = []string{"broker", "internal", "sim", "storage/journaldir", "storage/record"}
+	exemptTrees        = []string{
+		// These do real I/O.
+		"broker/server", "broker/registry/registryhttp", "internal/objstore/backend", "internal/sys", "internal/testutil",
+		"sim/cli", "sim/mutants", "sim/playground",
+		// Users' schemas and records have floating-point numbers, and the formats' libraries start goroutines. They
+		// never run on the event loop.
+		"broker/registry/schema",
+		// It has build constraints, and counts the coverage points of the whole process.
+		"internal/assert",
+	}
+)
 
 // Covers reports whether the package, named relative to the module, must be
 // deterministic.
 func Covers(pkg string) bool {
-	for _, root := range exemptPackages {
-		if within(pkg, root) {
-			return false
-		}
-	}
-	return within(pkg, "broker") || within(pkg, "sim") || within(pkg, "internal") || within(pkg, "storage/record")
+	contains := func(tree string) bool { return within(pkg, tree) }
+	return slices.ContainsFunc(deterministicTrees, contains) && !slices.ContainsFunc(exemptTrees, contains)
 }
 
 func within(pkg, root string) bool { return pkg == root || strings.HasPrefix(pkg, root+"/") }

@@ -1,7 +1,10 @@
 // Package layers enforces the module's import rules. A package may import only from its
 // own layer and from lower ones. table.go has the layers, and the stricter rules of some packages.
 //
-// The core (the storage and broker trees) may also use only a few third-party packages.
+// No two top-level folders import each other, and internal imports no other. Tests are exempt from
+// that, since those of broker and storage use the simulator's disk.
+//
+// The core (the storage, broker and internal trees) may also use only a few third-party packages.
 // The hosts, which are the packages that run the core with real I/O, are exempt from that.
 package layers
 
@@ -36,7 +39,7 @@ func Check(pkgs []Package) (findings []string) {
 		names = append(names, name)
 		findings = slices.Concat(findings, checkLayer(name, p), checkChecker(name, p), checkForbidden(name, p), checkThirdParty(name, p))
 	}
-	return append(findings, checkUnusedPatterns(names)...)
+	return slices.Concat(findings, checkTopLevel(pkgs), checkUnusedPatterns(names))
 }
 
 // layerOf returns the index of a package's layer, or -1.
@@ -91,16 +94,16 @@ func checkChecker(name string, p Package) (findings []string) {
 
 func checkForbidden(name string, p Package) (findings []string) {
 	for _, r := range forbiddenImports {
-		if !within(name, r.tree) {
+		if !withinExcept(name, r.tree) {
 			continue
 		}
 		for _, imp := range moduleImports(p.Imports) {
-			if within(imp, r.target) {
+			if withinExcept(imp, r.target) {
 				findings = append(findings, fmt.Sprintf("%s imports %s: forbidden: %s", name, imp, r.reason))
 			}
 		}
 		for _, imp := range moduleImports(p.TestImports) {
-			if r.includeTests && within(imp, r.target) {
+			if r.includeTests && withinExcept(imp, r.target) {
 				findings = append(findings, fmt.Sprintf("a test of %s imports %s: forbidden: %s", name, imp, r.reason))
 			}
 		}
@@ -110,7 +113,8 @@ func checkForbidden(name string, p Package) (findings []string) {
 
 func checkThirdParty(name string, p Package) (findings []string) {
 	hosts := slices.IndexFunc(layers, func(l layer) bool { return l.name == hostLayer })
-	if !withinAny(name, coreTrees) || layerOf(name) >= hosts {
+	isCore := slices.ContainsFunc(coreTrees, func(trees string) bool { return withinExcept(name, trees) })
+	if !isCore || layerOf(name) >= hosts {
 		return nil
 	}
 	for _, imp := range p.Imports {
@@ -119,6 +123,33 @@ func checkThirdParty(name string, p Package) (findings []string) {
 		}
 	}
 	return findings
+}
+
+// checkTopLevel reports top-level folders that import each other, and imports that leave internal.
+func checkTopLevel(pkgs []Package) (findings []string) {
+	type edge struct{ from, to string }
+	examples := map[edge]string{}
+	for _, p := range pkgs {
+		name := Name(p.Path)
+		for _, imp := range moduleImports(p.Imports) {
+			e := edge{topLevel(name), topLevel(imp)}
+			if e.from == e.to || examples[e] != "" {
+				continue
+			}
+			examples[e] = name + " imports " + imp
+			if e.from == "internal" {
+				findings = append(findings, examples[e]+": forbidden: internal imports no other top-level folder")
+			} else if back := examples[edge{e.to, e.from}]; back != "" {
+				findings = append(findings, fmt.Sprintf("%s, and %s: two top-level folders must not import each other", examples[e], back))
+			}
+		}
+	}
+	return findings
+}
+
+func topLevel(name string) string {
+	folder, _, _ := strings.Cut(name, "/")
+	return folder
 }
 
 // checkUnusedPatterns reports entries for packages that no longer exist. It does nothing unless the whole module was loaded.
@@ -157,6 +188,12 @@ func isThirdParty(imp string) bool {
 
 // within reports whether a path is tree or below it.
 func within(path, tree string) bool { return path == tree || strings.HasPrefix(path, tree+"/") }
+
+// withinExcept reports whether a path is within the first of a list of trees, and within none of the others.
+func withinExcept(path, trees string) bool {
+	list := strings.Fields(trees)
+	return within(path, list[0]) && !withinAny(path, list[1:])
+}
 
 func withinAny(path string, trees []string) bool {
 	return slices.ContainsFunc(trees, func(tree string) bool { return within(path, tree) })

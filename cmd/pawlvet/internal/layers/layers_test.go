@@ -117,12 +117,27 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"a server that links the HTTP routes", pkg("broker/server/standalone", "broker/server/admin"), "not allowed"},
 		{"a checker that uses what it checks", pkg("sim/internal/checker/replication", "broker/partition/replica"), "not allowed by the checker's list"},
 		{"a checker that uses another", pkg("sim/internal/checker/ownership", "sim/internal/checker/liveness"), "not allowed by the checker's list"},
+		{"a workload that knows the server", pkg("workloads/load", "broker/server/standalone"), "a workload uses only its Client"},
+		{"a foundation that knows storage", pkg("internal/sys/ports", "storage/record"), "internal imports no other top-level folder"},
 		{"a dependency the core may not have", pkg("broker/wire", "github.com/spf13/cobra"), "not a dependency of the core"},
 	} {
 		findings := strings.Join(Check([]Package{c.pkg}), "\n")
 		if !strings.Contains(findings, c.want) {
 			t.Errorf("%s: found %q, want %q", c.what, findings, c.want)
 		}
+	}
+}
+
+func TestTopLevelFoldersMustNotImportEachOther(t *testing.T) {
+	there, back := pkg("maelstrom", "workloads/load"), pkg("workloads/kafkaclient", "maelstrom/internal/mesh")
+	for _, p := range []Package{there, back} {
+		if findings := Check([]Package{p}); len(findings) > 0 {
+			t.Errorf("%s alone: %q", Name(p.Path), findings)
+		}
+	}
+	const want = "workloads/kafkaclient imports maelstrom/internal/mesh, and maelstrom imports workloads/load: two top-level folders must not import each other"
+	if got := Check([]Package{there, back}); !slices.Equal(got, []string{want}) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

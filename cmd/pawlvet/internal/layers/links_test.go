@@ -16,7 +16,7 @@ var heavyTrees = map[string][]string{
 		"github.com/bufbuild", "github.com/santhosh-tekuri", "broker/registry/schema/avro", "broker/registry/schema/formats",
 		"broker/registry/schema/internal/jsonschema", "broker/registry/schema/protobuf", "broker/registry/schema/serde",
 	},
-	"HTTP servers": {"github.com/prometheus", "broker/server/admin", "broker/server/admin/internal/httpproxy", "broker/server/admin/web"},
+	"HTTP servers": {"github.com/prometheus", "broker/server/admin"},
 }
 
 func heavyTreeOf(pkg string) string {

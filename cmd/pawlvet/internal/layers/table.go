@@ -10,45 +10,42 @@ const hostLayer = "hosts"
 // package usually needs no entry.
 var layers = []layer{
 	// Types and formats that any package may use.
-	{"foundation", `internal/assert storage/record broker/clock broker/access/gate broker/monitor/health internal/textfile
-		broker/access/secret broker/internal/isoduration broker/internal/list broker/server/internal/httpconfig
-		internal/jobfield internal/sys/memory internal/sys/remedy internal/objstore broker/partition/tier/remotelog broker/backup/backupwire
-		broker/registry/registrywire broker/registry/schema/... broker/metadata/setting internal/advice broker/monitor/grouplag`},
+	{"foundation", `broker/access/gate broker/access/secret broker/backup/backupwire broker/clock broker/internal/isoduration
+		broker/internal/list broker/metadata/setting broker/monitor/grouplag broker/monitor/health broker/partition/tier/remotelog
+		broker/registry/registrywire broker/registry/schema/... broker/server/internal/httpconfig internal/... internal/sys/memory
+		internal/sys/remedy storage/record`},
 	// Raft, which knows neither Kafka nor files.
 	{"consensus", `broker/quorum/...`},
 	// Blocking I/O that knows nothing of brokers, topics or clients.
-	{"storage", `storage/... storage/journaldir`},
+	{"storage", `storage/...`},
 	// The simulator's time, disks and network, which know nothing of what runs on them.
-	{"devices", `sim/internal/digest sim/kernel sim/simdisk sim/simnet internal/objstore/simstore`},
-	{"metadata", `broker/metadata/... broker/link/linkwire broker/partition/tier/storeclaim`},
+	{"devices", `internal/objstore/simstore sim/internal/digest sim/kernel sim/simdisk sim/simnet`},
+	{"metadata", `broker/link/linkwire broker/metadata/... broker/partition/tier/storeclaim`},
 	// The producers of one partition, and the errors of its replica, which know no requests.
-	{"partition state", `broker/partition/producer/... broker/partition/replica/replicaerr`},
+	{"partition state", `broker/partition/producer broker/partition/replica/replicaerr`},
 	// Requests, and the rules that the core shares with the commands.
-	{"protocol", `broker/wire/... broker/wire/... broker/access/authorizer broker/wire/clientlist broker/wire/straylogs
-		broker/metadata/impact`},
+	{"protocol", `broker/access/authorizer broker/metadata/impact broker/wire/...`},
 	// The replication protocol. It is above the requests so that a change of it rebuilds few packages.
-	{"replica", `broker/partition/replica/...`},
+	{"replica", `broker/partition/replica`},
 	// The controller, the coordinators and the other parts of a node.
-	{"state machines", `broker/...`},
+	{"state machines", `broker/... broker/partition/diskspace broker/partition/fetcher broker/partition/internal/cleanup
+		broker/partition/internal/session broker/partition/logdir broker/partition/tier broker/partition/tier/internal/objectqueue
+		broker/quorum/metalog broker/quorum/quorumrecovery broker/server/internal/history internal/testutil/scripttest`},
 	// The partition table, the components that connect features to it, and the dispatcher.
-	{"node", `broker broker/partition/... broker/monitor/recording broker/wire/transport broker/internal/wiring
-		broker/access/admission broker/coordinator/hosting broker/coordinator/group/groupnode
-		broker/coordinator/transaction/txnnode broker/registry/schemanode broker/partition/share/...
-		broker/partition/tier/tiernode`},
+	{"node", `broker broker/access/admission broker/coordinator/group/groupnode broker/coordinator/hosting
+		broker/coordinator/transaction/txnnode broker/internal/wiring broker/monitor/recording broker/partition/...
+		broker/registry/schemanode broker/wire/transport`},
 	// Deterministic clients of a cluster, which the hosts, the commands and the simulator run.
-	{"clients", `internal/...`},
+	{"clients", `broker/backup broker/kclient/... broker/link broker/partition/tier/remotetopic broker/registry
+		internal/sys/samefile sim/scenariofile`},
 	{"workloads", `linearizability/... workloads/...`},
 	// A host without real time, sockets or files.
 	{"simulator", `sim/...`},
 	// Real time, sockets, files and processes.
-	{hostLayer, `broker/server/host/... broker/server/internal/peer/... broker/server/security/... broker/server/standalone/... broker/server/tcp/... broker/server/internal/descriptors
-		broker/server/internal/handshakes broker/server/internal/socket broker/server/osmount
-		broker/server/franz internal/testutil/longtest internal/objstore/backend/azure internal/objstore/backend/... internal/objstore/backend/internal/transfer
-		internal/sys/ports internal/sys/process internal/sys/procstat internal/testutil/rudehttp internal/testutil/statetest broker/server/config/units
+	{hostLayer, `broker/server/... broker/server/config/units internal/objstore/backend/... internal/sys/... internal/testutil/...
 		maelstrom/... workloads/kafkaclient workloads/load/...`},
-	{"HTTP servers", `broker/server/admin/... broker/server/admin/internal/httpproxy/... broker/registry/registryhttp
-		broker/registry/registryhttp/schemas broker/server/admin/web/...`},
-	{"programs", `cmd/... workloads/e2e/...`},
+	{"HTTP servers", `broker/registry/registryhttp/... broker/server/admin/...`},
+	{"programs", `broker/server/config/... cmd/... internal/plural internal/sys/terminal workloads/chaos/... workloads/e2e/...`},
 }
 
 // checkerImports lists all that these checkers may import, apart from the other packages of sim/internal. A checker that
@@ -64,7 +61,8 @@ var checkerImports = map[string]string{
 		broker/wire storage internal/assert storage/record`,
 }
 
-// rule forbids the packages under tree to import those under target, even if the layers allow it.
+// rule forbids the packages under tree to import those under target, even if the layers allow it. Each of the two is
+// a folder, followed by the folders in it that are exempt.
 type rule struct {
 	tree         string
 	target       string
@@ -78,23 +76,25 @@ var forbiddenImports = []rule{
 	{"linearizability", "broker", true, "a checker must be independent of the system under test"},
 	{"linearizability", "storage", true, "a checker must be independent of the system under test"},
 	{"linearizability", "sim", true, "a checker must be independent of the system under test"},
-	{"linearizability", "internal", false, "a checker must be independent of the system under test"},
-	{"workloads", "broker", false, "a workload uses only its Client"},
+	{"linearizability", "internal", true, "a checker must be independent of the system under test"},
+	{"workloads workloads/chaos", "broker broker/kclient broker/server/franz", false, "a workload uses only its Client"},
 	{"workloads", "sim", false, "a workload runs against real clusters too"},
 	{"broker", "sim", false, "production code must not depend on the simulator"},
 	{"storage", "sim", false, "production code must not depend on the simulator"},
-	{"internal", "sim", false, "production code must not depend on the simulator"},
 	{"broker/partition/replica", "broker/wire", false, "a replica knows no requests; pass it plain values"},
-	{"broker/partition/replica", "broker/wire", false, "a replica knows no requests; pass it plain values"},
-	{"broker/partition", "broker/controller", false, "they communicate through the node"},
+	{
+		"broker/partition",
+		`broker/controller broker/controller/accrual broker/controller/candidate broker/controller/dirreport
+			broker/controller/epochgap broker/controller/trash`,
+		false, "they communicate through the node",
+	},
 	{"broker/partition", "broker/coordinator/group", false, "they communicate through the node"},
-	{"broker", "workloads", false, "a lower layer must not import a higher one"},
+	{"broker", "workloads", true, "a lower layer must not import a higher one"},
+	{"storage", "workloads", true, "a lower layer must not import a higher one"},
 	{"broker", "cmd", true, "a lower layer must not import a higher one"},
 	{"storage", "cmd", true, "a lower layer must not import a higher one"},
-	{"sim", "broker/server/host", true, "the simulator is a host itself, and has no real time"},
-	{"sim", "broker/server/tcp", true, "the simulator has its own network"},
-	{"sim", "broker/server/internal/peer", true, "the simulator has its own network"},
-	{"sim", "broker/server/admin", true, "the simulator has no sockets"},
+	{"sim", "broker/server", true, "the simulator is a host itself, without real time or sockets"},
+	{"sim", "workloads/chaos", true, "the simulator injects its own faults"},
 	{"sim", "cmd", true, "a lower layer must not import a higher one"},
 	{"sim/internal/client", "sim/internal/cluster", false, "clients see the nodes only through the network"},
 	{"sim/internal/fault", "sim/internal/workload", false, "faults are independent of the workloads"},
@@ -105,9 +105,9 @@ var forbiddenImports = []rule{
 }
 
 // Packages under coreTrees may import only the standard library and coreDependencies from outside this
-// module. Those from hostLayer up are exempt.
+// module. Those from hostLayer up are exempt, and so are the schema formats.
 var (
-	coreTrees        = []string{"storage", "broker"}
+	coreTrees        = []string{"storage", "broker broker/registry/schema", "internal"}
 	coreDependencies = []string{
 		"github.com/twmb/franz-go/pkg/kbin", // for the requests of pawl's own
 		"github.com/twmb/franz-go/pkg/kerr",

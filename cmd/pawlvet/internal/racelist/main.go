@@ -35,7 +35,8 @@ func racePackages() ([]string, error) {
 	}
 	return slices.DeleteFunc(product, func(pkg string) bool {
 		name := layers.Name(pkg)
-		return strings.HasPrefix(name, "workloads/") || determinism.Covers(name) && slices.Contains(simulated, pkg)
+		isLoad := strings.HasPrefix(name, "workloads/") && !strings.HasPrefix(name, "workloads/chaos/")
+		return isLoad || determinism.Covers(name) && slices.Contains(simulated, pkg)
 	}), nil
 }
 

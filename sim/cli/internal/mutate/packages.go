@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// harnessPackages are in both programs, but the simulator needs them to set up and observe a run.
-var harnessPackages = []string{"internal/assert", "sim/scenariofile"}
+// assertPackage is in both programs, but the simulator needs it to observe a run.
+const assertPackage = "internal/assert"
 
 // Packages returns the packages that can be mutated, relative to the module at root: those under broker, storage and
 // internal that both pawl and pawlsim import.
@@ -26,7 +26,7 @@ func Packages(root string) ([]string, error) {
 		name, inModule := strings.CutPrefix(path, module)
 		top, _, _ := strings.Cut(name, "/")
 		isProduct := inModule && slices.Contains([]string{"broker", "storage", "internal"}, top) && slices.Contains(product, path)
-		if isProduct && !slices.Contains(harnessPackages, name) {
+		if isProduct && name != assertPackage {
 			pkgs = append(pkgs, name)
 		}
 	}

@@ -19,7 +19,11 @@ import (
 // most a year, so those of a fixture must date from the future.
 func buildWithClockAhead(t *testing.T) string {
 	source, dir := os.Getenv("RELEASE_SOURCE"), t.TempDir()
-	original, shifted, overlay := filepath.Join(source, "broker/host/clock.go"), filepath.Join(dir, "clock.go"), filepath.Join(dir, "overlay.json")
+	original := filepath.Join(source, "broker/server/host/clock.go")
+	if _, err := os.Stat(original); err != nil {
+		original = filepath.Join(source, "broker/host/clock.go") // up to 0.10.0
+	}
+	shifted, overlay := filepath.Join(dir, "clock.go"), filepath.Join(dir, "overlay.json")
 	text, err := os.ReadFile(original)
 	must(t, err)
 	if !bytes.Contains(text, []byte(".UnixMilli()")) {
