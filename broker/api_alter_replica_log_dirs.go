@@ -79,5 +79,5 @@ func (rt *router) moveReplica(path, topic string, index int32) error {
 	case target.Cordoned(rt.node.Image(), rt.node.ID) && !target.HasID(rt.node.Image().AssignedDir(rt.node.ID, t.ID, index)):
 		return metadata.ErrInvalidReplicaAssignment // a move to the replica's own directory is a cancellation
 	}
-	return rt.node.Table.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), rt.node.Moment(), rt.node.Out)
+	return rt.node.Table.Move(storage.LogID{Topic: t.ID, Partition: index}, job.Dir(to), rt.node.EventTime(), rt.node.Output)
 }

@@ -34,8 +34,8 @@ func handleDescribeTokens(rt *router, r *Request, req *kmsg.DescribeDelegationTo
 	tokens := slices.Collect(rt.node.Image().DelegationTokens())
 	resp := &kmsg.DescribeDelegationTokenResponse{Version: req.Version}
 
-	var nextSlice func(partition.Moment, *partition.Out)
-	nextSlice = func(partition.Moment, *partition.Out) {
+	var nextSlice func(partition.EventTime, *partition.Output)
+	nextSlice = func(partition.EventTime, *partition.Output) {
 		var part kmsg.DescribeDelegationTokenResponse
 		count := min(len(tokens), 1+cmp.Or(rt.cfg.SliceItems, component.DefaultSliceItems)/tokenItems)
 		for _, t := range tokens[:count] {
@@ -46,12 +46,12 @@ func handleDescribeTokens(rt *router, r *Request, req *kmsg.DescribeDelegationTo
 		removeDenied(&part)
 		resp.TokenDetails = append(resp.TokenDetails, part.TokenDetails...)
 		if tokens = tokens[count:]; len(tokens) > 0 {
-			rt.tasks.Continue(rt.node.Moment(), nextSlice)
+			rt.tasks.Continue(rt.node.EventTime(), nextSlice)
 		} else {
 			rt.node.Reply(r.Caller, resp)
 		}
 	}
-	nextSlice(rt.node.Moment(), rt.node.Out)
+	nextSlice(rt.node.EventTime(), rt.node.Output)
 }
 
 func describeToken(t *metadata.DelegationToken) kmsg.DescribeDelegationTokenResponseTokenDetail {

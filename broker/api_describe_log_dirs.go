@@ -32,5 +32,5 @@ func handleDescribeLogDirs(rt *router, r *Request, req *kmsg.DescribeLogDirsRequ
 	}
 	// The table has the measurements of disk space; -1 means unknown.
 	dir := partition.LogDir{Path: rt.cfg.DataDir, Total: -1, Usable: -1, Cordoned: rt.node.Image().Cordoned(rt.node.ID)}
-	rt.node.Table.DescribeLogDirs(r.Caller, &r.Request, dir, rt.node.Out)
+	rt.node.Table.DescribeLogDirs(r.Caller, &r.Request, dir, rt.node.Output)
 }

@@ -43,6 +43,8 @@ func (rt *router) autoCreateParts(parts []kmsg.Request, maxRecords int, rejected
 			done(rejected)
 			return
 		}
-		rt.tasks.Continue(rt.node.Moment(), func(partition.Moment, *partition.Out) { rt.autoCreateParts(parts[1:], maxRecords, rejected, done) })
+		rt.tasks.Continue(rt.node.EventTime(), func(partition.EventTime, *partition.Output) {
+			rt.autoCreateParts(parts[1:], maxRecords, rejected, done)
+		})
 	})
 }

@@ -141,7 +141,7 @@ type steppedNode struct {
 	disk    *simdisk.Disk
 	node    *broker.Node
 	holder  *job.Holder
-	jobs    [job.Lanes][]job.Job
+	jobs    [job.NumQueueKinds][]job.Job
 	now     clock.Instant
 	skipped time.Duration // by the wall clock
 	lastSeq uint64
@@ -153,13 +153,13 @@ func (n *steppedNode) Now() clock.Instant { return n.now }
 func (n *steppedNode) Wall() record.Timestamp {
 	return 1_700_000_000_000 + record.Timestamp((time.Duration(n.now) + n.skipped).Milliseconds())
 }
-func (n *steppedNode) Submit(j job.Job)                       { n.jobs[j.Lane()] = append(n.jobs[j.Lane()], j) }
+func (n *steppedNode) Submit(j job.Job)                       { n.jobs[j.Queue()] = append(n.jobs[j.Queue()], j) }
 func (n *steppedNode) Reply(c broker.Caller, r wire.Response) { n.replies[c.Seq] = r.Body }
 func (n *steppedNode) Log(slog.Level, string, ...slog.Attr)   {}
 
 // restart replaces the node by a new process on the same disk, and waits until that serves.
 func (n *steppedNode) restart() {
-	n.holder, n.jobs, n.replies = job.NewHolder(n.disk, storage.DefaultConfig()), [job.Lanes][]job.Job{}, map[uint64]wire.Body{}
+	n.holder, n.jobs, n.replies = job.NewHolder(n.disk, storage.DefaultConfig()), [job.NumQueueKinds][]job.Job{}, map[uint64]wire.Body{}
 	n.node = broker.New(n.cfg, broker.Env{
 		Clock: n, Disk: n, Network: n, Log: n, Rand: rand.New(rand.NewPCG(1, uint64(n.now))),
 		Stop: func(reason error) { n.tb.Fatalf("the node stopped: %v", reason) },
@@ -202,14 +202,14 @@ func (n *steppedNode) step(ev broker.Event) { n.onLoop(func() { n.node.Step(ev) 
 // advance runs the submitted disk jobs. If there are none it moves to the next timer, but no further than limit.
 func (n *steppedNode) advance(limit clock.Instant) {
 	idle := true
-	for lane, jobs := range n.jobs {
+	for queueKind, jobs := range n.jobs {
 		if len(jobs) == 0 {
 			continue
 		}
-		jobs, n.jobs[lane], idle = n.jobs[lane], nil, false
+		jobs, n.jobs[queueKind], idle = n.jobs[queueKind], nil, false
 		began := cpuTime(n.tb)
 		results := job.Run(n.holder, jobs)
-		if c := n.cost; c != nil && job.Lane(lane) == job.Logs {
+		if c := n.cost; c != nil && job.QueueKind(queueKind) == job.Logs {
 			c.logWriterCPU = max(c.logWriterCPU, cpuTime(n.tb)-began)
 		}
 		for _, res := range results {

@@ -68,7 +68,7 @@ func (m *monitorCensus) nextWake() clock.Instant {
 
 // advanceCensus runs the next slice of the monitor's census if that is due.
 func (m *monitoring) advanceCensus(isTick bool) {
-	c, at := &m.census, m.node.Moment()
+	c, at := &m.census, m.node.EventTime()
 	if isTick && c.running == nil {
 		c.running, c.nextSlice = m.inspector.censusWithin(monitor.GroupLimits(m.node.Image())), at.Now
 	}

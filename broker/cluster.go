@@ -28,15 +28,15 @@ type cluster struct {
 	call   func(from componentID, to metadata.NodeID, seq uint64, r wire.Request) // wiring.Node.Call for each component
 	events clusterEvents
 
-	controller *quorumcontroller.Office // nil until the node has recovered its data directories
-	membership *membership.Member       // registers this broker and sends its heartbeats
-	forwarder  *forward.Table           // sends requests to the active controller
-	fetcher    *fetcher.Fetcher         // fetches the partitions that this node follows
+	controller *quorumcontroller.Runtime // nil until the node has recovered its data directories
+	membership *membership.Member        // registers this broker and sends its heartbeats
+	forwarder  *forward.Table            // sends requests to the active controller
+	fetcher    *fetcher.Fetcher          // fetches the partitions that this node follows
 
-	controllerOut quorumcontroller.Out
-	membershipOut membership.Out
-	forwarderOut  forward.Out
-	fetcherOut    fetcher.Out
+	controllerOut quorumcontroller.Output
+	membershipOut membership.Output
+	forwarderOut  forward.Output
+	fetcherOut    fetcher.Output
 
 	progress          progressQueue         // synced offsets that this follower has yet to report to leaders
 	pendingISRChanges partition.ISRChanges  // AlterPartition requests in flight

@@ -58,8 +58,8 @@ func (n *Node) initComponents() {
 		staticConfig: n.cfg.Broker, brokerConfig: n.cfg.Broker,
 	}
 	n.shared = wiring.Node{
-		ID: n.cfg.ID, Config: &n.applier.brokerConfig, Table: n.partitionTable, Out: &n.out,
-		Now: n.env.Clock.Now, Wall: n.env.Clock.Wall, Moment: n.moment, Image: c.image,
+		ID: n.cfg.ID, Config: &n.applier.brokerConfig, Table: n.partitionTable, Output: &n.out,
+		Now: n.env.Clock.Now, Wall: n.env.Clock.Wall, EventTime: n.eventTime, Image: c.image,
 		Submit: n.env.Disk.Submit, SendOneWay: n.sendOneWay, CallController: c.callController,
 		Handlers:    new(api.Registry[func(wiring.Request)]),
 		BrokerEpoch: func() metadata.BrokerEpoch { return c.membership.Epoch() },

@@ -27,7 +27,7 @@ type coordinatorHost struct {
 	cfg     broker.Config
 	node    *broker.Node
 	holder  *job.Holder
-	jobs    [job.Lanes][]job.Job
+	jobs    [job.NumQueueKinds][]job.Job
 	replies map[uint64]wire.Body
 	mute    time.Duration // of the latest response
 	seq     uint64
@@ -66,7 +66,7 @@ func (h *coordinatorHost) Now() clock.Instant { return h.now }
 func (h *coordinatorHost) Wall() record.Timestamp {
 	return 1_700_000_000_000 + record.Timestamp(time.Duration(h.now).Milliseconds())
 }
-func (h *coordinatorHost) Submit(j job.Job) { h.jobs[j.Lane()] = append(h.jobs[j.Lane()], j) }
+func (h *coordinatorHost) Submit(j job.Job) { h.jobs[j.Queue()] = append(h.jobs[j.Queue()], j) }
 func (h *coordinatorHost) Reply(c broker.Caller, r wire.Response) {
 	h.replies[c.Seq], h.mute = r.Body, r.Mute
 }
@@ -83,7 +83,7 @@ func (h *coordinatorHost) start() {
 
 // boot creates a node that has not recovered yet.
 func (h *coordinatorHost) boot() {
-	h.holder, h.jobs, h.stopped = job.NewHolder(h.fs, storage.DefaultConfig()), [job.Lanes][]job.Job{}, false
+	h.holder, h.jobs, h.stopped = job.NewHolder(h.fs, storage.DefaultConfig()), [job.NumQueueKinds][]job.Job{}, false
 	h.loads, h.loadTime = nil, 0
 	h.objects.reset(h)
 	h.node = broker.New(h.cfg, broker.Env{
@@ -110,9 +110,9 @@ func (h *coordinatorHost) restart() {
 
 // runJobs runs the submitted jobs and reports whether there were any.
 func (h *coordinatorHost) runJobs() (ran bool) {
-	for lane := range h.jobs {
-		jobs := h.jobs[lane]
-		if h.jobs[lane] = nil; len(jobs) == 0 || h.stopped {
+	for queueKind := range h.jobs {
+		jobs := h.jobs[queueKind]
+		if h.jobs[queueKind] = nil; len(jobs) == 0 || h.stopped {
 			continue
 		}
 		began, loads := cpuTime(h.tb), len(h.loads)

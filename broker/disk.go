@@ -68,7 +68,7 @@ func (n *Node) jobDone(res *job.Result) {
 			n.coordinators.LoadDone(*res)
 		}
 	case job.ListBatches, job.CopyRecords:
-		n.shares.Manager.JobDone(*res, n.moment())
+		n.shares.Manager.JobDone(*res, n.eventTime())
 	case job.SaveQuorum:
 		// A write to the metadata log, whose result normally goes to the quorum. The exception is the write
 		// with which the node gives up its quorum to join a recovered one. After that write the node stops
@@ -86,7 +86,7 @@ func (n *Node) jobDone(res *job.Result) {
 	case job.Space:
 		n.spaceMeasured(d, *res)
 	default:
-		n.partitionTable.Done(*res, n.moment(), &n.out)
+		n.partitionTable.Done(*res, n.eventTime(), &n.out)
 	}
 }
 
@@ -102,7 +102,7 @@ func (n *Node) spaceMeasured(d *logdir.Dir, res job.Result) {
 	}
 	// New replicas may be waiting for a directory's first measurement.
 	isFirst := d.Online() && !d.Space.HasMeasurement()
-	n.partitionTable.Done(res, n.moment(), &n.out)
+	n.partitionTable.Done(res, n.eventTime(), &n.out)
 	if isFirst && n.life.phase < closing {
 		n.applier.assignWaiting()
 	}
@@ -133,7 +133,7 @@ func (n *Node) failDir(d *logdir.Dir, err error) {
 	assert.Reached("broker: data directory taken offline")
 	// Each closed replica now waits for a directory in n.dirs. assignWaiting, below, opens those that can
 	// have one.
-	for _, id := range n.partitionTable.CloseDir(d.Index, n.moment(), &n.out) {
+	for _, id := range n.partitionTable.CloseDir(d.Index, n.eventTime(), &n.out) {
 		n.dirs.ReplicaClosed(id)
 	}
 	n.shared.Log(slog.LevelError, "data directory is offline, and so are its replicas; repair or replace the disk, and restart the node",
@@ -148,7 +148,7 @@ func (n *Node) beginCheckpoints() {
 	for _, d := range n.dirs.All {
 		if d.CheckpointDue() {
 			n.working("checkpoint")
-			d.BeginCheckpoint(n.moment())
+			d.BeginCheckpoint(n.eventTime())
 			n.working("")
 		}
 	}

@@ -67,7 +67,7 @@ type Clock interface {
 // Disk runs jobs.
 type Disk interface {
 	// Submit queues a job, whose result arrives as a JobDone event. The results of one I/O
-	// queue (job.Lane) arrive in submission order, except for those of job.Reads.
+	// queue (job.QueueKind) arrive in submission order, except for those of job.Reads.
 	Submit(job.Job)
 }
 
@@ -179,8 +179,8 @@ func (e Request) String() string {
 		e.Caller.Conn, e.Caller.Seq, e.Body.Key(), e.Body.GetVersion(), e.Size)
 }
 func (e JobDone) String() string {
-	// An early result precedes the final one of an append: its batches can be read, but are not synced yet.
-	if e.Early {
+	// An unsynced result precedes the final one of an append: its batches can be read, but are not synced yet.
+	if e.Unsynced {
 		return fmt.Sprintf("shown %s", e.Job)
 	}
 	return fmt.Sprintf("done %s err=%v", e.Job, e.Err)

@@ -29,7 +29,7 @@ func (c *cluster) forwarderHooks() wiring.Hooks {
 // flushForwarder sends the forwarder's calls and passes each finished request's result to its callback.
 func (c *cluster) flushForwarder() bool {
 	out := c.forwarderOut
-	c.forwarderOut = forward.Out{}
+	c.forwarderOut = forward.Output{}
 	for _, call := range out.Calls {
 		// If this node is the controller, dispatch the client's request directly, without its Envelope.
 		if call.To == c.node.ID && call.Inner != nil {

@@ -32,9 +32,9 @@ func (c *cluster) reviewHandover(now clock.Instant) bool {
 	} else if now.Sub(h.termSince) >= stableTermAfter {
 		h.stableTerm = term
 	}
-	if c.node.Table.Unreachable() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
-		c.node.Table.AbandonHandover()
+	if c.node.Table.ShouldSelfFence() && h.stableTerm > 0 && h.term > h.stableTerm+maxUnstableTerms {
+		c.node.Table.CancelSelfFence()
 		h.stableTerm = h.term
 	}
-	return c.node.Table.Unreachable()
+	return c.node.Table.ShouldSelfFence()
 }

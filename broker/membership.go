@@ -41,11 +41,11 @@ func (c *cluster) flushMembership() bool {
 		c.reportDirs()
 	}
 	out := c.membershipOut
-	c.membershipOut = membership.Out{}
+	c.membershipOut = membership.Output{}
 	for _, call := range out.Calls {
 		c.call(membershipID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
-	c.node.Out.Lines = append(c.node.Out.Lines, out.Lines...)
+	c.node.Output.LogEntries = append(c.node.Output.LogEntries, out.LogEntries...)
 	if out.Lease != nil {
 		c.meters.lease.Set(*out.Lease, c.node.Now())
 		c.events.leased(*out.Lease)
@@ -62,7 +62,7 @@ func (c *cluster) flushMembership() bool {
 	if out.Err != nil {
 		c.life.stop(out.Err)
 	}
-	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.Lines) > 0
+	return out.Lease != nil || out.Joined || out.Released || out.Err != nil || len(out.Calls)+len(out.LogEntries) > 0
 }
 
 // reportDirs passes the state of the data directories to the next registration or heartbeat. pending means

@@ -31,7 +31,7 @@ func (c *cluster) controllerHooks() wiring.Hooks {
 func (c *cluster) flushController() bool {
 	now := c.node.Now()
 	out := c.controllerOut
-	c.controllerOut = quorumcontroller.Out{}
+	c.controllerOut = quorumcontroller.Output{}
 	if out.Save != nil {
 		c.meters.quorum.SaveStarted(now)
 		c.node.Submit(job.SaveQuorum{Records: out.Save.Records, Replace: out.Save.Replace})
@@ -44,7 +44,7 @@ func (c *cluster) flushController() bool {
 	if len(out.Deltas) > 0 || out.Leader != nil {
 		c.events.committed(out.Deltas)
 	}
-	c.node.Out.Lines = append(c.node.Out.Lines, out.Lines...)
+	c.node.Output.LogEntries = append(c.node.Output.LogEntries, out.LogEntries...)
 
 	if out.Err != nil {
 		c.life.stop(out.Err)
@@ -65,11 +65,11 @@ func (c *cluster) flushController() bool {
 	if out.Leader != nil {
 		c.controllerChanged(*out.Leader, now)
 	}
-	c.node.Out.Replies = append(c.node.Out.Replies, out.Replies...)
+	c.node.Output.Replies = append(c.node.Output.Replies, out.Replies...)
 	for _, call := range out.Calls {
 		c.call(controllerID, call.To, call.Seq, wire.Request{Body: call.Req})
 	}
-	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.Lines) > 0
+	return out.Save != nil || out.Leader != nil || len(out.Messages)+len(out.Calls)+len(out.Deltas)+len(out.Replies)+len(out.LogEntries) > 0
 }
 
 // checkMigrated returns an error if a controller of a release below the floor has accepted this node's registration.
@@ -116,7 +116,7 @@ func (c *cluster) controllerChanged(leader metadata.NodeID, now clock.Instant) {
 	c.membership.SetController(leader, now, &c.membershipOut)
 	c.forwarder.SetController(leader, &c.forwarderOut)
 	// Abandon the AlterPartition requests that were sent to the former controller.
-	c.pendingISRChanges.ControllerChanged(c.node.Table, c.node.Moment(), c.node.Out)
+	c.pendingISRChanges.ControllerChanged(c.node.Table, c.node.EventTime(), c.node.Output)
 	c.updatePeers()
 }
 

@@ -48,10 +48,10 @@ func (c *cluster) checkMetadataLoss(rec *storage.Recovered, topics []metadata.To
 			"first check that log.dirs and metadata.log.dir name all of the node's directories, and that their disks are mounted; if the log is lost, %s",
 			path.Join(c.cfg.DataDir, "quorum"), len(topics), soleVoterNextStep)
 	}
-	// QuorumDamage is set if recovery has found the metadata log corrupt, and has moved it aside. Otherwise
+	// QuorumCorruption is set if recovery has found the metadata log corrupt, and has moved it aside. Otherwise
 	// rec.Quorum has its records. Having none is normal only if the whole directory was empty (rec.Missing),
 	// as at the first start.
-	if d := rec.QuorumDamage; d != nil {
+	if d := rec.QuorumCorruption; d != nil {
 		c.node.Log(slog.LevelError, "the metadata log is corrupt; rejoining the quorum with a new directory id, and keeping the partition logs; check the disk",
 			slog.String("file", d.File), slog.Int64("position", d.Pos), slog.String("err", d.What),
 			slog.String("replaced_files", path.Join(c.cfg.DataDir, rec.QuorumBackup)))

@@ -47,8 +47,8 @@ func TestALaterMinISRDoesNotApplyToAnEarlierISR(t *testing.T) {
 	w.onCall = nil
 	w.until("the leader catches up", func() bool { return leader.node.Image().Offset() == w.controller().node.Image().Offset() })
 
-	var got partition.Glance
-	leader.node.Table().Glances(func(g partition.Glance) { got = g })
+	var got partition.Summary
+	leader.node.Table().Summaries(func(g partition.Summary) { got = g })
 	if got.LogEnd != 2 || got.HighWatermark != 1 {
 		t.Errorf("log end %d and high watermark %d, want 2 and 1", got.LogEnd, got.HighWatermark)
 	}

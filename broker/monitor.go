@@ -75,7 +75,7 @@ func (m *monitoring) consumerProgress(topic string, index int32, consumer uint64
 		return 0, 0
 	}
 	id := storage.LogID{Topic: t.ID, Partition: index}
-	g, _ := m.node.Table.Glance(id)
+	g, _ := m.node.Table.Summary(id)
 	return m.node.Table.FetchOffset(consumer, id), int64(g.HighWatermark)
 }
 

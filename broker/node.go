@@ -87,7 +87,7 @@ type Node struct {
 
 	// out collects the output of the partition table, and the responses and log lines of
 	// the other components. flush drains it, and every Step reuses its slices.
-	out partition.Out
+	out partition.Output
 	// spareReplies is an empty slice that replaces out.Replies while those are sent,
 	// because a response to a local call can produce further responses.
 	spareReplies []partition.Reply
@@ -120,7 +120,7 @@ type Node struct {
 	dirs *logdir.Set
 	// meters measures requests, disk jobs and peer traffic, for the metrics and the monitor.
 	meters *meters
-	// timePeak remembers the highest recent cluster time, for Moment.Peak.
+	// timePeak remembers the highest recent cluster time, for EventTime.Peak.
 	timePeak timePeak
 	// clockSkew is the node's wall time minus the cluster time, as of when the cluster time was last known.
 	clockSkew record.Timestamp
@@ -193,7 +193,7 @@ func (n *Node) Step(ev Event) {
 		n.handlePeerDown(ev.Peer)
 	case ReadFailed:
 		n.meters.disk.CountError(ev.RegionError)
-		n.partitionTable.ReadFailed(ev.Region.Log, ev.RegionError, n.moment(), &n.out)
+		n.partitionTable.ReadFailed(ev.Region.Log, ev.RegionError, n.eventTime(), &n.out)
 	case Shutdown:
 		n.shutdown()
 	}
@@ -228,7 +228,7 @@ func (n *Node) handlePeerDown(peer metadata.NodeID) {
 
 // setLease passes a new lease to the partition table and the components.
 func (n *Node) setLease(until clock.Instant) {
-	n.partitionTable.Lease(until, n.moment(), &n.out)
+	n.partitionTable.Lease(until, n.eventTime(), &n.out)
 	for _, hooks := range &n.components {
 		if hooks.SetLease != nil {
 			hooks.SetLease(until)
@@ -274,7 +274,7 @@ func (n *Node) wake() {
 		return
 	}
 	n.working("partition timers")
-	n.partitionTable.Wake(n.moment(), &n.out)
+	n.partitionTable.Wake(n.eventTime(), &n.out)
 	now := n.env.Clock.Now()
 	for id, c := range n.runningComponents {
 		if c.Wake != nil {
@@ -288,7 +288,7 @@ func (n *Node) wake() {
 	n.working(timerKinds[tieringID])
 	n.tiering.Poll()
 	n.working("part of a large request")
-	n.router.tasks.Wake(n.moment(), &n.out)
+	n.router.tasks.Wake(n.eventTime(), &n.out)
 	n.working("monitor")
 	if evaluated := n.monitoring.wake(); evaluated && n.life.phase == joining {
 		n.router.retryDeferredRequests() // mayServeBeforeJoin may now admit some
@@ -296,11 +296,11 @@ func (n *Node) wake() {
 	n.working("")
 }
 
-// moment returns the current monotonic, wall and cluster time, and updates n.timePeak. The cluster time is the wall
+// eventTime returns the current monotonic, wall and cluster time, and updates n.timePeak. The cluster time is the wall
 // time that retention and other expiry use. WallUnverified is set instead while the node cannot trust its wall clock,
 // which suspends expiry.
-func (n *Node) moment() partition.Moment {
-	at := partition.Moment{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall(), Budget: &n.budget}
+func (n *Node) eventTime() partition.EventTime {
+	at := partition.EventTime{Now: n.env.Clock.Now(), Wall: n.env.Clock.Wall(), Budget: &n.budget}
 	if now, ok := n.cluster.time(); ok {
 		at.Cluster, at.Peak = now, n.timePeak.observe(now, at.Now)
 		n.clockSkew = at.Wall - now
@@ -339,7 +339,7 @@ func (n *Node) flushPartitions() bool {
 	out := &n.out
 	busy := false
 	n.submitJobs(out.Jobs)
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		n.env.Log.Log(l.Level, l.Text, l.Attrs...)
 	}
 	// Let the host free the memory of Produce requests whose batches are stored, although their responses
@@ -354,8 +354,8 @@ func (n *Node) flushPartitions() bool {
 	// Empty the queues before sending the replies, since a reply to a local request can add new output.
 	replies := out.Replies
 	clear(out.Jobs)
-	clear(out.Lines)
-	out.Jobs, out.Lines = out.Jobs[:0], out.Lines[:0]
+	clear(out.LogEntries)
+	out.Jobs, out.LogEntries = out.Jobs[:0], out.LogEntries[:0]
 	out.Replies = n.spareReplies
 	for _, r := range replies {
 		n.admission.Finish(&r)
@@ -377,7 +377,7 @@ func (n *Node) flushPartitions() bool {
 	if n.life.phase != closing && n.cluster.flushReplication() {
 		busy = true
 	}
-	return busy || len(out.Jobs)+len(out.Replies)+len(out.Lines) > 0
+	return busy || len(out.Jobs)+len(out.Replies)+len(out.LogEntries) > 0
 }
 
 // shutdown begins a controlled shutdown. A node that has not served yet stops at once.
@@ -395,7 +395,7 @@ func (n *Node) shutdown() {
 
 // drain completes the requests that wait, when the node enters the stopping phase.
 func (n *Node) drain() {
-	n.partitionTable.Drain(n.moment(), &n.out)
+	n.partitionTable.Drain(n.eventTime(), &n.out)
 	n.shares.Manager.Drain()
 }
 
@@ -411,7 +411,7 @@ func (n *Node) maybeClose() {
 	for _, d := range n.dirs.All {
 		if d.Online() {
 			n.pendingDirs = append(n.pendingDirs, d.Index)
-			d.Close(n.moment())
+			d.Close(n.eventTime())
 		}
 	}
 }

@@ -26,7 +26,7 @@ import (
 type singleNode struct {
 	node    *broker.Node
 	holder  *job.Holder
-	jobs    [job.Lanes][]job.Job
+	jobs    [job.NumQueueKinds][]job.Job
 	replies []wire.Response
 	now     clock.Instant
 	stopped bool
@@ -65,7 +65,7 @@ func startSingleNode(tb testing.TB, disk *simdisk.Disk, cfg broker.Config) *sing
 
 func (b *singleNode) Now() clock.Instant                     { return b.now }
 func (b *singleNode) Wall() record.Timestamp                 { return 1_700_000_000_000 }
-func (b *singleNode) Submit(j job.Job)                       { b.jobs[j.Lane()] = append(b.jobs[j.Lane()], j) }
+func (b *singleNode) Submit(j job.Job)                       { b.jobs[j.Queue()] = append(b.jobs[j.Queue()], j) }
 func (b *singleNode) Reply(_ broker.Caller, r wire.Response) { b.replies = append(b.replies, r) }
 func (b *singleNode) Log(slog.Level, string, ...slog.Attr)   {}
 func (b *singleNode) request(seq uint64, req wire.Request) {
@@ -74,9 +74,9 @@ func (b *singleNode) request(seq uint64, req wire.Request) {
 
 // run executes all submitted jobs, one I/O queue after another.
 func (b *singleNode) run() {
-	for lane := range b.jobs {
-		jobs := b.jobs[lane]
-		b.jobs[lane] = nil
+	for queueKind := range b.jobs {
+		jobs := b.jobs[queueKind]
+		b.jobs[queueKind] = nil
 		for _, res := range job.Run(b.holder, jobs) {
 			if !b.stopped {
 				b.node.Step(broker.JobDone{Result: res})

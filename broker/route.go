@@ -45,7 +45,7 @@ type router struct {
 	// deferredRequests holds the client requests that wait for the serving phase, in arrival order.
 	deferredRequests []Request
 	// tasks holds the large requests that are handled in parts, over several Steps.
-	tasks component.Tasks[partition.Out]
+	tasks component.Tasks[partition.Output]
 	// linkCalls holds the operations of the host's link engine, until their clients have polled the results.
 	linkCalls linkCalls
 	// listing keeps recently fenced brokers in the Metadata responses to librdkafka.
@@ -107,7 +107,7 @@ func (rt *router) dispatch(route api.Route, r *Request) bool {
 	case api.NoRoute, api.Connection: // unknown, or handled by the connection before it reaches the node
 		return false
 	case api.Partition:
-		return rt.node.Table.Handle(r.Caller, &r.Request, rt.node.Moment(), rt.node.Out)
+		return rt.node.Table.Handle(r.Caller, &r.Request, rt.node.EventTime(), rt.node.Output)
 	case api.Node:
 		if h, ok := rt.node.Handlers.Lookup(r.Body); ok {
 			h(r.ref())

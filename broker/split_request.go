@@ -120,7 +120,7 @@ func (rt *router) partDone(s *splitRequest, resp kmsg.Response, forwardErr error
 	case s.records >= limit:
 		err = fmt.Errorf("%w: the request generates more than %d metadata records", metadata.ErrPolicyViolation, limit)
 	default:
-		rt.tasks.Continue(rt.node.Moment(), func(partition.Moment, *partition.Out) { rt.handleNextPart(s) })
+		rt.tasks.Continue(rt.node.EventTime(), func(partition.EventTime, *partition.Output) { rt.handleNextPart(s) })
 		return
 	}
 	for _, part := range s.parts {

@@ -93,7 +93,7 @@ func (w tieredCluster) lead(replicas ...int32) {
 }
 
 func (w tieredCluster) localStart(node metadata.NodeID) record.Offset {
-	g, ok := w.nodes[node].node.Table().Glance(storage.LogID{Topic: w.partition().Topic})
+	g, ok := w.nodes[node].node.Table().Summary(storage.LogID{Topic: w.partition().Topic})
 	if !ok {
 		return -1
 	}

@@ -39,15 +39,15 @@ func (h tieredHost) log() storage.LogID { return storage.LogID{Topic: h.topicID(
 
 func (h tieredHost) remote() *metadata.RemoteLog { return h.node.Image().RemoteLog(h.topicID("t"), 0) }
 
-func (h tieredHost) glance() partition.Glance {
-	g, _ := h.node.Table().Glance(h.log())
+func (h tieredHost) summary() partition.Summary {
+	g, _ := h.node.Table().Summary(h.log())
 	return g
 }
 
 // fill produces n batches of one record, and waits until only the object store has them.
 func (h tieredHost) fill(n int) {
 	h.enqueue(slices.Repeat([]int{1}, n)...)
-	h.until(func() bool { return h.glance().View.Start() == h.glance().LogEnd })
+	h.until(func() bool { return h.summary().View.Start() == h.summary().LogEnd })
 }
 
 func (h tieredHost) storedKeys() []string {
@@ -157,7 +157,7 @@ func TestTieredTopicReadsLikeALocalOne(t *testing.T) {
 			for range 200 {
 				m.step()
 			}
-			if h.glance().View.Start() <= h.glance().LogStart {
+			if h.summary().View.Start() <= h.summary().LogStart {
 				t.Errorf("no record is only in the object store: %v", h.remote())
 			}
 			h.objects.store.Faults = simstore.Faults{}
@@ -177,7 +177,7 @@ type twinTopics struct {
 
 func (m twinTopics) step() {
 	h, rng := m.h, m.rng
-	p, end := m.producers[rng.IntN(2)], int64(h.glance().LogEnd)
+	p, end := m.producers[rng.IntN(2)], int64(h.summary().LogEnd)
 	timestamp, isolation := int64(h.Wall())-rng.Int64N(100_000), int8(rng.IntN(2))
 	switch n := rng.IntN(100); {
 	case n < 30:
@@ -267,7 +267,7 @@ func TestTotalRetentionCountsEachByteOnce(t *testing.T) {
 		h.restart()
 		h.advance(time.Second)
 		batchBytes := len(h.fetch("t", 199, 0).RecordBatches)
-		if kept := (200 - int(h.glance().LogStart)) * batchBytes; kept < 5000 || kept > 5000+400 {
+		if kept := (200 - int(h.summary().LogStart)) * batchBytes; kept < 5000 || kept > 5000+400 {
 			t.Errorf("local.retention.bytes=%s: %d bytes are kept", local, kept)
 		}
 		h.wantOnlyLiveObjects()
@@ -306,7 +306,7 @@ func TestOutageKeepsLocalRecordsUntilTheyExpire(t *testing.T) {
 
 	h.configureTopic("t", "retention.ms=1000")
 	h.advance(2 * time.Second)
-	if size := h.glance().View.Size(); size != 0 {
+	if size := h.summary().View.Size(); size != 0 {
 		t.Errorf("%d expired bytes are on disk", size)
 	}
 	h.objects.store.Faults = simstore.Faults{}
@@ -413,7 +413,7 @@ func TestLeaderWithoutItsLogContinuesAfterTheUploadedRecords(t *testing.T) {
 	h.start()
 	h.want(h.as("ANONYMOUS", h.produceRequest(batch(), "t")), kerr.NotLeaderForPartition)
 	h.objects.store.Faults = simstore.Faults{}
-	h.until(func() bool { return h.glance().Leads })
+	h.until(func() bool { return h.summary().Leads })
 	h.restart()
 	h.want(h.as("ANONYMOUS", h.produceRequest(batch(), "t"))) // a duplicate
 	h.wantOffsets(map[int64]int64{-1: int64(end), -2: 0})
@@ -477,8 +477,8 @@ func TestNodeWithAnotherStoreUploadsNothing(t *testing.T) {
 	h.restart()
 	h.enqueue(slices.Repeat([]int{1}, 20)...)
 	h.advance(10 * time.Second)
-	if keys := h.objects.store.Keys(); len(keys) > 0 || h.glance().View.Start() != 8 {
-		t.Fatalf("the other store has %v, and the local log starts at %d", keys, h.glance().View.Start())
+	if keys := h.objects.store.Keys(); len(keys) > 0 || h.summary().View.Start() != 8 {
+		t.Fatalf("the other store has %v, and the local log starts at %d", keys, h.summary().View.Start())
 	}
 	for key, data := range saved {
 		h.objects.store.Set(key, append([]byte{}, data...))

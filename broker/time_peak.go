@@ -11,7 +11,7 @@ import (
 const peakLifetime = time.Hour
 
 // timePeak remembers the highest recent cluster time, which is the wall time that expiry uses. The result,
-// Moment.Peak, is ahead of the current time only after the clocks have stepped back. The zero value is ready to use.
+// EventTime.Peak, is ahead of the current time only after the clocks have stepped back. The zero value is ready to use.
 type timePeak struct {
 	highest record.Timestamp
 	seenAt  clock.Instant

@@ -294,7 +294,7 @@ func TestTieredTopicGivesUpOnlyLocalCopies(t *testing.T) {
 		}
 		disk.SetCapacity(disk.Used() + 1_500_000)
 		h.advance(time.Minute)
-		if g, ok := h.node.Table().Glance(log); !ok || g.View.Size() > 0 {
+		if g, ok := h.node.Table().Summary(log); !ok || g.View.Size() > 0 {
 			t.Fatalf("deleted=%t: the topic is purged, or keeps its local copies", deleted)
 		}
 		if deleted {

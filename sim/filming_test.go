@@ -11,16 +11,16 @@ import (
 func TestTheFilmDoesNotChangeTheRun(t *testing.T) {
 	for seed := range uint64(8) {
 		cfg := drawn(t, seed, small)
-		var f timeline.Film
-		filmed, err := sim.Run(plan.Of(seed, cfg), sim.Options{Film: &f})
+		var f timeline.Timeline
+		recorded, err := sim.Run(plan.Of(seed, cfg), sim.Options{Timeline: &f})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if unseen := run(t, seed, cfg); filmed.Hash != unseen.Hash {
-			t.Errorf("seed %d: hash %016x, and %016x when nobody films", seed, filmed.Hash, unseen.Hash)
+		if unseen := run(t, seed, cfg); recorded.Hash != unseen.Hash {
+			t.Errorf("seed %d: hash %016x, and %016x when nobody films", seed, recorded.Hash, unseen.Hash)
 		}
-		if f.Verdict.Verdict != filmed.Verdict || f.Verdict.At != filmed.At || len(f.Faults) != len(filmed.Plan.Faults) {
-			t.Errorf("seed %d: the film ends with %+v after %d faults; the run with %s", seed, f.Verdict, len(f.Faults), filmed.Explain())
+		if f.Verdict.Verdict != recorded.Verdict || f.Verdict.At != recorded.At || len(f.Faults) != len(recorded.Plan.Faults) {
+			t.Errorf("seed %d: the film ends with %+v after %d faults; the run with %s", seed, f.Verdict, len(f.Faults), recorded.Explain())
 		}
 		if len(f.Messages) == 0 || len(f.Replicas) == 0 || len(f.Disks) == 0 || len(f.Operations) == 0 {
 			t.Errorf("seed %d: the film lacks something", seed)

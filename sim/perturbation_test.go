@@ -27,7 +27,7 @@ func TestPerturbationPointsReachRareStatesAndReplay(t *testing.T) {
 			if r.Verdict != sim.OK {
 				t.Fatalf("seed %d with %s: %s", seed, points, r.Explain())
 			}
-			if again, err := sim.Run(r.Plan, sim.Options{Film: new(timeline.Film)}); err != nil || again.Hash != r.Hash {
+			if again, err := sim.Run(r.Plan, sim.Options{Timeline: new(timeline.Timeline)}); err != nil || again.Hash != r.Hash {
 				t.Fatalf("seed %d with %s: hash %016x, and %016x from the plan (%v)", seed, points, r.Hash, again.Hash, err)
 			}
 			reached = reached || r.Faults[state]+r.Reached[state] > 0

@@ -131,7 +131,7 @@ func (w *World) result() Result {
 		r.Faults["groups held against a replay"] = c.Check.Replayed
 	}
 	if w.load.Started() {
-		r.Plan.Turns = w.load.Turns()
+		r.Plan.Operations = w.load.Turns()
 	}
 	if w.load.Started() && !c.Config.Measured() {
 		w.load.AddCounts(r.Faults)

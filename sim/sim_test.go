@@ -95,7 +95,7 @@ func TestWhoHasNoTurnsDoesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if least.Verdict != sim.OK || least.OK*4 > most.OK || len(least.Plan.Turns) > 0 {
+	if least.Verdict != sim.OK || least.OK*4 > most.OK || len(least.Plan.Operations) > 0 {
 		t.Errorf("%s\n%s", most.Explain(), least.Explain())
 	}
 }

@@ -151,7 +151,7 @@ func (a *awaitedJournal) hasReturned() (bool, error) {
 	if errors.Is(err, syscall.EIO) { // only an error that persists counts
 		_, err = a.replay(noLog)
 	}
-	if isDamageError(err) || errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) {
+	if isCorruptionError(err) || errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return err == nil, err
@@ -203,7 +203,7 @@ func (a *awaitedJournal) restore(cfg Config) (salvageDir string, err error) {
 		return "", err
 	}
 	replayed, err := a.replay(a.isAwaitedBy)
-	if isDamageError(err) { // the segments prove that this is an older snapshot of the journal
+	if isCorruptionError(err) { // the segments prove that this is an older snapshot of the journal
 		return awaitedDir, nil
 	}
 	if err != nil {

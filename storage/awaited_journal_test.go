@@ -29,8 +29,8 @@ func (s *site) startNode() storage.Recovered {
 func (s *site) requireRestored(recovered storage.Recovered) {
 	s.t.Helper()
 	for _, l := range recovered.Logs {
-		if l.Damage != nil {
-			s.t.Fatalf("log %s is offline: %v", l.ID, l.Damage)
+		if l.Corruption != nil {
+			s.t.Fatalf("log %s is offline: %v", l.ID, l.Corruption)
 		}
 	}
 	s.requireAll(recovered)
@@ -45,7 +45,7 @@ func TestWrongJournalVolumeIsLeftAloneUntilTheRightOneReturns(t *testing.T) {
 			for range 2 {
 				for _, l := range s.startNode().Logs {
 					if mark, _ := l.SalvageMark(); !mark.AwaitsJournal {
-						t.Errorf("log %s does not await its journal: %v", l.ID, l.Damage)
+						t.Errorf("log %s does not await its journal: %v", l.ID, l.Corruption)
 					}
 				}
 				must(t, s.store.Close(nil))
@@ -229,7 +229,7 @@ func readLog(c *statetest.Case, v storage.View) logContents {
 func readLogs(c *statetest.Case, recovered storage.Recovered) map[storage.LogID]logContents {
 	logs := map[storage.LogID]logContents{}
 	for _, l := range recovered.Logs {
-		c.Require(l.Damage == nil, "log %s is offline: %v", l.ID, l.Damage)
+		c.Require(l.Corruption == nil, "log %s is offline: %v", l.ID, l.Corruption)
 		logs[l.ID] = readLog(c, l.View)
 	}
 	return logs

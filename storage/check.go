@@ -14,7 +14,7 @@ import (
 )
 
 // A Finding is an inconsistency or corruption in a data directory.
-type Finding = DamageError
+type Finding = CorruptionError
 
 // Check verifies every checksum and invariant of a data directory that no process has open, without
 // changing it. It does not report what recovery would repair without loss, such as a torn journal
@@ -31,9 +31,9 @@ type checker struct {
 	findings []Finding
 }
 
-// report records err as a finding if it is a DamageError, and returns it otherwise.
+// report records err as a finding if it is a CorruptionError, and returns it otherwise.
 func (c *checker) report(err error) error {
-	var d *DamageError
+	var d *CorruptionError
 	if errors.As(err, &d) {
 		if !slices.Contains(c.findings, *d) { // a segment and its index may report the same bytes
 			c.findings = append(c.findings, *d)
@@ -68,7 +68,7 @@ func (c *checker) run() error {
 		return err
 	}
 	if pending != nil {
-		return c.report(&DamageError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
+		return c.report(&CorruptionError{File: manifestName, What: "a salvage was interrupted; the next start completes it"})
 	}
 	r, err := replayReadOnly(c.fs)
 	// r is nil without an error if the directory has no store yet.
@@ -86,7 +86,7 @@ func (c *checker) run() error {
 // checkLog checks one replayed log. A log that recovery would take offline gives a single finding.
 func (c *checker) checkLog(l *replayedLog) error {
 	if mark := l.salvageMark(); mark != nil && !mark.Accepted {
-		return c.report(&DamageError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.logID(), mark.reason)})
+		return c.report(&CorruptionError{File: checkpointName, What: fmt.Sprintf("log %s is out of service: %s", l.state.logID(), mark.reason)})
 	}
 	if l.tailLost {
 		l.applyStart(l.deferredStart)
@@ -132,7 +132,7 @@ func (c *checker) checkSegment(log *logState, p segmentView, index indexState) e
 		// Each entry must begin where the previous one ends. If the index file is corrupt, entries
 		// are missing, and that has already been reported.
 		if e.pos != end && indexErr == nil {
-			return &DamageError{File: seg.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
+			return &CorruptionError{File: seg.indexName(), What: fmt.Sprintf("entry for position %d, want %d", e.pos, end)}
 		}
 		if e.end() > seg.verifyBelow {
 			break // partly in the journal: the batches are checked below
@@ -147,7 +147,7 @@ func (c *checker) checkSegment(log *logState, p segmentView, index indexState) e
 	var epochErr error
 	err := p.eachVerifiedBatch(seg.verifyBelow, func(b record.Batch) {
 		if pos >= end && !log.hasEpochOf(b) {
-			epochErr = &DamageError{File: seg.name(), Pos: pos, What: fmt.Sprintf("unexpected leader epoch %d", b.LeaderEpoch())}
+			epochErr = &CorruptionError{File: seg.name(), Pos: pos, What: fmt.Sprintf("unexpected leader epoch %d", b.LeaderEpoch())}
 		}
 		pos += int64(len(b))
 	})
@@ -163,7 +163,7 @@ func (c *checker) readIndex(seg *segment, n int64) (entries []indexEntry, err er
 	for i := range n {
 		e, err := r.readEntry(i)
 		if errors.Is(err, errCorruptEntry) || errors.Is(err, fs.ErrNotExist) {
-			return entries, &DamageError{File: seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
+			return entries, &CorruptionError{File: seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
 		}
 		if err != nil {
 			return entries, err

@@ -89,7 +89,7 @@ type CheckpointOptions struct {
 func (cs *checkpointStarter) SetCheckpointOptions(o CheckpointOptions) { cs.options = o }
 
 // BeginCheckpoint encodes the current state of every log for FinishCheckpoint to write. The given partition
-// snapshots replace the older ones of their logs, except in a log that recovery has returned with Damage and
+// snapshots replace the older ones of their logs, except in a log that recovery has returned with Corruption and
 // without After. The checkpoint supersedes any that has begun and not finished.
 //
 // No checkpoint begins on ErrNoSpace. None begins either, and the result is nil, while there is a log that

@@ -250,7 +250,7 @@ func (s *logSet) decodeLog(r *payloadReader, version uint32) *Log {
 	id := r.logID()
 	v := &logState{start: r.offset(), end: r.offset(), generation: r.u32()}
 	if r.u8() != 0 {
-		v.damage = &DamageError{File: string(r.bytes()), Pos: r.i64(), What: string(r.bytes())}
+		v.damage = &CorruptionError{File: string(r.bytes()), Pos: r.i64(), What: string(r.bytes())}
 	}
 	for n := r.u32(); n > 0 && !r.failed; n-- {
 		seg := s.newSegment(id, r.offset(), r.u32())

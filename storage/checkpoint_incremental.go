@@ -161,7 +161,7 @@ func decodeIncremental(b []byte) (c incrementalCheckpoint, ok bool) {
 }
 
 // loadCheckpoint is decodeCheckpoint that completes an incremental checkpoint from its base in fsys. The error
-// matches errMalformedCheckpoint if a payload cannot be decoded. It is a *DamageError if the base is missing, corrupt
+// matches errMalformedCheckpoint if a payload cannot be decoded. It is a *CorruptionError if the base is missing, corrupt
 // or not the one that the checkpoint names.
 func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (c decodedCheckpoint, err error) {
 	parts, shared := checkpointParts(payload), partSet{}
@@ -172,11 +172,11 @@ func (s *logSet) loadCheckpoint(fsys vfs.FS, payload []byte) (c decodedCheckpoin
 	payload, err = checkpoint.Read(fsys, baseName)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return c, &DamageError{File: baseName, What: "missing, but the checkpoint is incremental"}
+		return c, &CorruptionError{File: baseName, What: "missing, but the checkpoint is incremental"}
 	case err != nil:
 		return c, err
 	case crc32.Checksum(payload, castagnoli) != incremental.baseCRC:
-		return c, &DamageError{File: baseName, What: fmt.Sprintf("the checkpoint needs the base with crc %#08x", incremental.baseCRC)}
+		return c, &CorruptionError{File: baseName, What: fmt.Sprintf("the checkpoint needs the base with crc %#08x", incremental.baseCRC)}
 	}
 	assert.Reached("storage: incremental checkpoint loaded")
 	base, err := s.decodeParts(checkpointParts(payload), shared)
@@ -210,7 +210,7 @@ func (s *logSet) decodeParts(parts []Part, shared partSet) (decodedCheckpoint, e
 // asCheckpointDamage reports a checkpoint that cannot be decoded as corrupt, and passes other errors through.
 func asCheckpointDamage(err error) error {
 	if errors.Is(err, errMalformedCheckpoint) {
-		return &DamageError{File: checkpointName, What: err.Error()}
+		return &CorruptionError{File: checkpointName, What: err.Error()}
 	}
 	return err
 }

@@ -91,7 +91,7 @@ func TestDamagedBaseIsSalvaged(t *testing.T) {
 			files := newManyLogs(t, 10).disk.Contents()
 			damage(files)
 			disk := simdisk.New().Restore(files)
-			var d *storage.DamageError
+			var d *storage.CorruptionError
 			if _, _, err := storage.Open(disk, storage.DefaultConfig()); !errors.As(err, &d) || d.File != base {
 				t.Fatalf("open: %v", err)
 			}

@@ -58,7 +58,7 @@ type sealedSegment struct {
 // and then the journal once. Writes to one log are appended in order.
 //
 // On ErrNoSpace nothing was appended to any log. ErrNotNext affects only its own write. Any other
-// error, except a *DamageError, fails the store permanently.
+// error, except a *CorruptionError, fails the store permanently.
 func (lw *logWriter) Commit(writes []Write) []Committed {
 	g := lw.Begin(writes)
 	g.SyncSegments()

@@ -93,7 +93,7 @@ var errNoPass = errors.New("no compaction is in progress")
 // current one. It may run concurrently with any method except Swap, StopCompaction and Close.
 //
 // An error ends the pass and leaves the log as the last Swap did. The store stays usable after
-// ErrNoSpace, ErrUnread and a *DamageError.
+// ErrNoSpace, ErrUnread and a *CorruptionError.
 func (cp *compactor) Compact(plan *CompactionPlan) (CompactionProgress, error) {
 	if err := cp.checkUsable(); err != nil {
 		return CompactionProgress{}, err
@@ -113,7 +113,7 @@ func (cp *compactor) Compact(plan *CompactionPlan) (CompactionProgress, error) {
 	if err == nil {
 		return p.progress, nil
 	}
-	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !isDamageError(err) {
+	if !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrUnread) && !isCorruptionError(err) {
 		return p.progress, cp.fail(err)
 	}
 	return p.progress, cmp.Or(cp.abortPass(), err)
@@ -291,9 +291,9 @@ func (p *compactionPass) readBuffer(f func(b record.Batch, aborted bool) error) 
 }
 
 // wrapInputError wraps an error of reading or decoding the input in ErrUnread, so that it does not fail the
-// store. It passes nil, ErrGone and a *DamageError through.
+// store. It passes nil, ErrGone and a *CorruptionError through.
 func wrapInputError(err error) error {
-	if err == nil || errors.Is(err, ErrGone) || isDamageError(err) {
+	if err == nil || errors.Is(err, ErrGone) || isCorruptionError(err) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrUnread, err)

@@ -48,7 +48,7 @@ func TestCompactionDetectsCorruptInput(t *testing.T) {
 		l := halfCompactedLog(t)
 		before := l.view().Files()
 		l.disk.FlipBit(before[0], pos, 0)
-		if err := l.pass(); !errors.As(err, new(*storage.DamageError)) || !slices.Equal(l.view().Files(), before) {
+		if err := l.pass(); !errors.As(err, new(*storage.CorruptionError)) || !slices.Equal(l.view().Files(), before) {
 			t.Errorf("corruption at position %d: %v", pos, err)
 		}
 	}

@@ -42,7 +42,7 @@ func (l *Log) appendCleanupState(b []byte) []byte {
 func FuzzCheckpoint(f *testing.F) {
 	f.Add(someLog().appendTo(encodeCheckpointHeader(4096, 7, 9, 1)))
 	l := someLog()
-	l.state.damage = &DamageError{File: "f", Pos: 1, What: "w"}
+	l.state.damage = &CorruptionError{File: "f", Pos: 1, What: "w"}
 	f.Add(l.appendTo(encodeCheckpointHeader(4096, 7, 9, 1)))
 	newest := l.appendCleanupState(l.appendTo(encodeCheckpointHeader(4096, 7, 9, 1)))
 	binary.BigEndian.PutUint32(newest, checkpointVersion)
@@ -158,7 +158,7 @@ func TestOlderCheckpoints(t *testing.T) {
 	v := newLogState(s.newSegment(id, 5, 2))
 	v.end, v.size, v.entriesOnFile = 9, 400, 2
 	v.pendingEntries = []indexEntry{{firstOffset: 7, pos: 200, len: 200, numBatches: 1}}
-	s.logs[id] = &Log{state: v, snapshotEnd: 5, rare: &rareLogState{startSnapshot: encodedSnapshot([]byte("before"))}}
+	s.logs[id] = &Log{state: v, snapshotEnd: 5, cold: &coldLogState{startSnapshot: encodedSnapshot([]byte("before"))}}
 	head := encodeCheckpointHeader(100, 1, 0, 1)
 	three := s.logs[id].appendTo(slices.Clone(head))
 	binary.BigEndian.PutUint32(three, 3)

@@ -19,7 +19,7 @@ func TestAGroupIsShownIfTheJournalHasRoomForItAndThoseBefore(t *testing.T) {
 	cfg.JournalGrowBytes, cfg.JournalFileBytes = 32<<10, 1<<20
 	st, _, err := storage.Open(disk, cfg)
 	must(t, err)
-	if g := st.Begin([]storage.Write{writeAt(ids()[0], 0, 10)}); g.Early() != nil {
+	if g := st.Begin([]storage.Write{writeAt(ids()[0], 0, 10)}); g.UnsyncedResults() != nil {
 		t.Fatal("the first group of a file is shown: it has no room yet")
 	} else {
 		must(t, g.Finish()[0].Err)
@@ -27,7 +27,7 @@ func TestAGroupIsShownIfTheJournalHasRoomForItAndThoseBefore(t *testing.T) {
 	next := writeAt(ids()[0], 1, 10)
 	before := disk.Stats().Syncs
 	g := st.Begin([]storage.Write{next, writeAt(ids()[0], 7, 10)})
-	early := g.Early()
+	early := g.UnsyncedResults()
 	if len(early) != 2 || early[0].Err != nil || !errors.Is(early[1].Err, storage.ErrNotNext) {
 		t.Fatalf("%v", early)
 	}
@@ -47,7 +47,7 @@ func TestAGroupIsShownIfTheJournalHasRoomForItAndThoseBefore(t *testing.T) {
 	shown := 0
 	for i := range 4 {
 		g := st.Begin([]storage.Write{writeAt(ids()[0], record.Offset(2+i), 10<<10)})
-		if g.Early() != nil {
+		if g.UnsyncedResults() != nil {
 			if shown++; shown != i+1 {
 				t.Errorf("group %d is shown, and one before it is not", i)
 			}
@@ -109,7 +109,7 @@ func TestWhatWasShownIsNotTakenBack(t *testing.T) {
 	must(t, err)
 	must(t, st.Commit([]storage.Write{writeAt(ids()[0], 0, 10)})[0].Err)
 	g := st.Begin([]storage.Write{writeAt(ids()[0], 1, 10)})
-	if g.Early() == nil {
+	if g.UnsyncedResults() == nil {
 		t.Fatal("not shown")
 	}
 	disk.lies = true

@@ -83,7 +83,7 @@ func (v View) ReadBatches(from record.Offset, maxBytes int64) ([]record.Batch, e
 			}
 		}
 		if err != nil {
-			return nil, &DamageError{File: region.File.Name(), Pos: region.Pos + int64(len(buf)-len(rest)), What: err.Error()}
+			return nil, &CorruptionError{File: region.File.Name(), Pos: region.Pos + int64(len(buf)-len(rest)), What: err.Error()}
 		}
 		batches = append(batches, b)
 		from = b.NextOffset()

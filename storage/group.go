@@ -95,8 +95,8 @@ func (f *inFlightGroups) maxJournalBytes() (n int64) {
 	return n
 }
 
-// anyEarly reports whether any of the groups may already be visible to followers.
-func (f *inFlightGroups) anyEarly() bool {
+// anyUnsynced reports whether any of the groups may already be visible to followers.
+func (f *inFlightGroups) anyUnsynced() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.groups, func(g *Group) bool { return g.early })
@@ -203,10 +203,10 @@ func (g *Group) installStates() {
 	}
 }
 
-// Early returns the results of the group's writes before they are durable, or nil if the journal
-// may have no space for the group. The views of successful writes can be read at once. Early must
+// UnsyncedResults returns the results of the group's writes before they are durable, or nil if the journal
+// may have no space for the group. The views of successful writes can be read at once. UnsyncedResults must
 // be called before Finish.
-func (g *Group) Early() []Committed {
+func (g *Group) UnsyncedResults() []Committed {
 	if !g.early {
 		return nil
 	}
@@ -294,7 +294,7 @@ func (g *Group) finish() error {
 	err := g.writer.journal.Append(&g.draft)
 	// If a rollback would include an early group, a full disk is fatal. hideNoSpace keeps the caller from
 	// treating it as harmless.
-	if errors.Is(err, ErrNoSpace) && g.writer.inFlight.anyEarly() {
+	if errors.Is(err, ErrNoSpace) && g.writer.inFlight.anyUnsynced() {
 		return g.writer.fail(fmt.Errorf("commit group already visible to followers failed: %w", hideNoSpace(err)))
 	}
 	if errors.Is(err, ErrNoSpace) {

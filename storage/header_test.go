@@ -36,11 +36,11 @@ func TestCorruptHeaderHidesNoBatch(t *testing.T) {
 						t.Fatal("the log is not as intended")
 					}
 					got, _, err := v.ReadForConsumer(offset, v.End(), 1, storage.AbortIndex{})
-					if (got.Pos != want.Pos || got.Len == 0) && !errors.As(err, new(*storage.DamageError)) {
+					if (got.Pos != want.Pos || got.Len == 0) && !errors.As(err, new(*storage.CorruptionError)) {
 						t.Errorf("compacted=%t, batch %d, byte %d, bit %d: read at %d, want %d: %v", compacted, target, pos, bit, got.Pos, want.Pos, err)
 					}
 					found, err := v.OffsetForTimestamp(1001+record.Timestamp(target), v.End())
-					if found.Offset != offset && !errors.As(err, new(*storage.DamageError)) {
+					if found.Offset != offset && !errors.As(err, new(*storage.CorruptionError)) {
 						t.Errorf("compacted=%t, batch %d, byte %d, bit %d: found offset %d, want %d: %v", compacted, target, pos, bit, found.Offset, offset, err)
 					}
 				}
@@ -71,13 +71,13 @@ func TestChangedBaseOffsetIsFoundByReadsAndCopies(t *testing.T) {
 		for size := 1; size <= len(data); size++ {
 			check, found := region.CheckOffsets(), false
 			for chunk := range slices.Chunk(data, size) {
-				found = found || errors.As(check.Add(chunk), new(*storage.DamageError))
+				found = found || errors.As(check.Add(chunk), new(*storage.CorruptionError))
 			}
 			if found != (target < batches) {
 				t.Fatalf("batch %d, in chunks of %d bytes: found %t", target, size, found)
 			}
 		}
-		if _, err := v.Read(0, batches-1, 1<<20); target < batches-1 && !errors.As(err, new(*storage.DamageError)) {
+		if _, err := v.Read(0, batches-1, 1<<20); target < batches-1 && !errors.As(err, new(*storage.CorruptionError)) {
 			t.Errorf("batch %d is read: %v", target, err)
 		}
 	}

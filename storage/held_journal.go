@@ -64,7 +64,7 @@ func (cs *checkpointStarter) limitHeldJournal() error {
 		corrupt := *cs.logs[id].state
 		corrupt.unreadable = false
 		if h.recovery.logs[id].hole != nil { // this position tells a salvage that the log goes on beyond its recorded end
-			corrupt.damage = &DamageError{File: corrupt.active.name(), Pos: corrupt.size, What: corrupt.damage.What}
+			corrupt.damage = &CorruptionError{File: corrupt.active.name(), Pos: corrupt.size, What: corrupt.damage.What}
 		}
 		cs.logs[id].state = &corrupt
 		cs.writer.markChanged(id)

@@ -36,7 +36,7 @@ func TestUnreadableLogHoldsABoundedJournal(t *testing.T) {
 		}
 
 		s.disk = s.disk.Crash(rand.New(rand.NewPCG(2, 2)))
-		if s.reopen(t).Logs[i].Damage == nil {
+		if s.reopen(t).Logs[i].Corruption == nil {
 			t.Errorf("%s: the log is served without its journal", file.Name)
 		}
 		must(t, s.store.Close(nil))
@@ -45,7 +45,7 @@ func TestUnreadableLogHoldsABoundedJournal(t *testing.T) {
 		must(t, salvage.Apply(storage.SalvageOptions{Accept: func(*storage.SalvagedLog) bool { return true }}))
 		for _, l := range s.reopen(t).Logs {
 			if l.View.End() != s.ends[l.ID] || len(readAll(t, l.View, s.want[l.ID])) > 0 {
-				t.Errorf("%s: after a salvage, log %s ends at %d of %d, %v", file.Name, l.ID, l.View.End(), s.ends[l.ID], l.Damage)
+				t.Errorf("%s: after a salvage, log %s ends at %d of %d, %v", file.Name, l.ID, l.View.End(), s.ends[l.ID], l.Corruption)
 			}
 		}
 	}
@@ -90,8 +90,8 @@ func TestJournalStaysIfItsBatchesCannotBeSaved(t *testing.T) {
 		must(t, store.FinishCheckpoint())
 		s.append(t, recovered.Logs[(i+1)%len(recovered.Logs)].ID, 40, 3)
 		s.disk = s.disk.Crash(rand.New(rand.NewPCG(2, 2)))
-		if l := s.reopen(t).Logs[i]; l.Damage != nil || l.View.End() != s.ends[l.ID] {
-			t.Errorf("%s: the log ends at %d of %d, %v", file.Name, l.View.End(), s.ends[l.ID], l.Damage)
+		if l := s.reopen(t).Logs[i]; l.Corruption != nil || l.View.End() != s.ends[l.ID] {
+			t.Errorf("%s: the log ends at %d of %d, %v", file.Name, l.View.End(), s.ends[l.ID], l.Corruption)
 		}
 	}
 	if failures == 0 {

@@ -63,9 +63,9 @@ func (v View) OutOfService() bool { return v.state != nil && v.state.damage != n
 // on the device. It starts at the offset from. If near is an earlier error about one of the log's segments,
 // it starts at the position of that error instead.
 //
-// If it finds damage, the error is a *DamageError, and the result says which offsets to copy and whether
+// If it finds damage, the error is a *CorruptionError, and the result says which offsets to copy and whether
 // the segment must be rewritten.
-func (v View) Inspect(from record.Offset, near *DamageError) (RepairProgress, error) {
+func (v View) Inspect(from record.Offset, near *CorruptionError) (RepairProgress, error) {
 	s := v.state
 	if s == nil {
 		return RepairProgress{Next: from}, nil
@@ -154,7 +154,7 @@ func (r *runReader) damagedUntil(s runSpan) record.Offset {
 
 // ReadCopy returns verified batches, starting with the one that holds from. It stops at the offset to, or
 // after about targetCopyBytes. The Copy is empty if from is outside the log. ReadCopy works on a log that is out
-// of service. If it reaches damage, it returns the batches before that, together with a *DamageError.
+// of service. If it reaches damage, it returns the batches before that, together with a *CorruptionError.
 func (v View) ReadCopy(from, to record.Offset) (Copy, error) {
 	s := v.state
 	if s == nil || from < s.start {

@@ -48,7 +48,7 @@ func (r *replay) checkGenerations(names []string, seq journal.Seq, pos int64) er
 			continue
 		}
 		if l.state.generation < generation && generation < compactedGeneration {
-			return &DamageError{File: journalName(seq), Pos: pos, What: fmt.Sprintf("synced groups are missing, as %s/%s proves", logsDir, name)}
+			return &CorruptionError{File: journalName(seq), Pos: pos, What: fmt.Sprintf("synced groups are missing, as %s/%s proves", logsDir, name)}
 		}
 	}
 	return nil

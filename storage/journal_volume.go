@@ -65,7 +65,7 @@ func scanJournal(fsys vfs.FS, from journal.From) error {
 
 // CheckJournalVolume returns why a journal on another volume is lost, stale or corrupt, and changes nothing. It
 // returns nil for an intact one, and after any other error, which Open reports.
-func CheckJournalVolume(fsys vfs.FS) (d *DamageError) {
+func CheckJournalVolume(fsys vfs.FS) (d *CorruptionError) {
 	mount := journaldir.Of(fsys)
 	if err := mount.Locate(); errors.As(err, &d) || !mount.External() {
 		return d
@@ -113,7 +113,7 @@ func claimJournal(fsys vfs.FS, j *journal.Journal) error {
 
 // withJournalPath adds the place of a journal on another volume to its corruption.
 func withJournalPath(fsys vfs.FS, err error) error {
-	var d *DamageError
+	var d *CorruptionError
 	if mount := journaldir.Of(fsys); mount.External() && errors.As(err, &d) && strings.HasPrefix(d.File, journalDir+"/") {
 		d.What += fmt.Sprintf("; the journal is in %s; if that volume is a snapshot, mount the current one, unless it is lost", mount.Path())
 	}

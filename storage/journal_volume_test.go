@@ -290,7 +290,7 @@ func TestSalvageAcrossVolumesSurvivesACrashAtEveryCall(t *testing.T) {
 				_, recovered, err := storage.OpenOrSalvage(s.mount(dataPath, "/a"), s.cfg)
 				must(t, err)
 				s.requireAll(recovered)
-				if slices.ContainsFunc(recovered.Logs, func(l storage.RecoveredLog) bool { return l.Damage == nil }) {
+				if slices.ContainsFunc(recovered.Logs, func(l storage.RecoveredLog) bool { return l.Corruption == nil }) {
 					t.Fatal("a log counts as complete")
 				}
 			})

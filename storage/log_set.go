@@ -14,36 +14,36 @@ type Log struct {
 	snapshot    *lazySnapshot // the partition snapshot at snapshotEnd
 	snapshotEnd record.Offset
 	watermark   savedWatermark // at most state.end
-	rare        *rareLogState  // nil in most logs
+	cold        *coldLogState  // nil in most logs
 }
 
-// rareLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of
+// coldLogState holds the fields that few logs need, to keep Log small. It is immutable, since copies of
 // a Log share it.
-type rareLogState struct {
+type coldLogState struct {
 	startSnapshot *lazySnapshot // the partition snapshot at the log start offset
 	mark          *logMark      // set by a salvage if the log may have lost records
 }
 
-func (l *Log) rareState() rareLogState {
-	if l.rare == nil {
-		return rareLogState{}
+func (l *Log) coldState() coldLogState {
+	if l.cold == nil {
+		return coldLogState{}
 	}
-	return *l.rare
+	return *l.cold
 }
 
-// setRareState replaces both rare fields. It allocates nothing if both are nil.
-func (l *Log) setRareState(startSnapshot *lazySnapshot, mark *logMark) {
-	l.rare = nil
+// setColdState replaces both rare fields. It allocates nothing if both are nil.
+func (l *Log) setColdState(startSnapshot *lazySnapshot, mark *logMark) {
+	l.cold = nil
 	if startSnapshot != nil || mark != nil {
-		l.rare = &rareLogState{startSnapshot, mark}
+		l.cold = &coldLogState{startSnapshot, mark}
 	}
 }
 
 // startSnapshot returns the partition snapshot at the log start offset. It replaces snapshot when
 // a truncation invalidates that.
-func (l *Log) startSnapshot() *lazySnapshot { return l.rareState().startSnapshot }
+func (l *Log) startSnapshot() *lazySnapshot { return l.coldState().startSnapshot }
 
-func (l *Log) setStartSnapshot(snapshot *lazySnapshot) { l.setRareState(snapshot, l.rareState().mark) }
+func (l *Log) setStartSnapshot(snapshot *lazySnapshot) { l.setColdState(snapshot, l.coldState().mark) }
 
 // A logSet is the logs of a directory in memory, as a checkpoint describes them. That of an open store belongs to the
 // log writer. Check, Dump and a salvage build their own, and need no Store.

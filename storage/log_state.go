@@ -35,7 +35,7 @@ type logState struct {
 	openRun        runBuilder   // the unfinished entry after those
 	tail           []tailEntry  // positions of the last batches, for Find; may be empty
 
-	damage *DamageError // not nil if the log must not be used
+	damage *CorruptionError // not nil if the log must not be used
 	// unreadable is set if damage is an I/O error during recovery. It is not persisted; see heldJournal.
 	unreadable bool
 	// incomplete is set if the files only lack bytes that this state describes, so that Patch can

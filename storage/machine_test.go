@@ -294,7 +294,7 @@ func (m *machine) Overlap(t *rapid.T) {
 // shown reports whether a group with one write may be shown, and then looks at what
 // there is of it.
 func (m *machine) shown(t *rapid.T, g *storage.Group, want *model, id storage.LogID) bool {
-	early := g.Early()
+	early := g.UnsyncedResults()
 	if len(early) == 0 || early[0].Err != nil {
 		return false
 	}
@@ -591,8 +591,8 @@ func compare(t *rapid.T, m model, rec storage.Recovered) string {
 		if !ok {
 			return fmt.Sprintf("log %s is back", r.ID)
 		}
-		if r.Damage != nil {
-			t.Fatalf("log %s: %v", r.ID, r.Damage)
+		if r.Corruption != nil {
+			t.Fatalf("log %s: %v", r.ID, r.Corruption)
 		}
 		if diff := compareLog(want, r.View, m.logs[r.ID]); diff != "" {
 			return fmt.Sprintf("log %s: %s", r.ID, diff)

@@ -24,7 +24,7 @@ func (r Region) CheckOffsets() OffsetCheck {
 	return OffsetCheck{region: r, base: r.Base, pos: r.Pos, previous: r.Pos}
 }
 
-// Add takes the next bytes of the region. Its error is a *RegionError that wraps a *DamageError.
+// Add takes the next bytes of the region. Its error is a *RegionError that wraps a *CorruptionError.
 func (c *OffsetCheck) Add(data []byte) error {
 	for c.region.HasBase {
 		skipped := min(c.skipBytes, int64(len(data)))
@@ -40,7 +40,7 @@ func (c *OffsetCheck) Add(data []byte) error {
 			err = fmt.Errorf("base offset %d at position %d, want %d", header.BaseOffset(), c.pos, c.base)
 		}
 		if err != nil { // the cause may be the length or the last offset of the previous batch
-			return &RegionError{Region: c.region, Err: &DamageError{File: c.region.File.Name(), Pos: c.previous, What: err.Error()}}
+			return &RegionError{Region: c.region, Err: &CorruptionError{File: c.region.File.Name(), Pos: c.previous, What: err.Error()}}
 		}
 		c.base, c.previous, c.pos = header.NextOffset(), c.pos, c.pos+size
 		c.skipBytes, c.headerBytes = size-record.HeaderSize, 0

@@ -214,7 +214,7 @@ func (r *outlineReader) readWhole(id LogID) *logState {
 		})
 	}
 	if r.varint() != 0 {
-		s.damage = &DamageError{What: "corrupt when the log outline was recorded"}
+		s.damage = &CorruptionError{What: "corrupt when the log outline was recorded"}
 	}
 	for range r.count(uint64(r.varint())) {
 		s.epochs = append(s.epochs, EpochStart{record.LeaderEpoch(r.varint()), record.Offset(r.varint())})

@@ -64,8 +64,8 @@ func TestParallelRecovery(t *testing.T) {
 		} else if i == shortUnsynced {
 			wantEnd = keptBatches
 		}
-		if l.View.End() != wantEnd || (l.Damage != nil) != (i == shortIdle) || l.TailLost != (i == shortUnsynced) {
-			t.Errorf("log %d ends at %d, want %d; damage %v, tail lost %t", i, l.View.End(), wantEnd, l.Damage, l.TailLost)
+		if l.View.End() != wantEnd || (l.Corruption != nil) != (i == shortIdle) || l.TailLost != (i == shortUnsynced) {
+			t.Errorf("log %d ends at %d, want %d; damage %v, tail lost %t", i, l.View.End(), wantEnd, l.Corruption, l.TailLost)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestReplayRejectsACorruptBatch(t *testing.T) {
 	must(t, err)
 	must(t, store.Commit([]storage.Write{{SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp, Batches: []record.Batch{b}}})[0].Err)
 	_, _, err = storage.Open(disk.Kill(), cfg)
-	if _, ok := errors.AsType[*storage.DamageError](err); !ok {
+	if _, ok := errors.AsType[*storage.CorruptionError](err); !ok {
 		t.Errorf("got %v, want corruption", err)
 	}
 }

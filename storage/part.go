@@ -190,7 +190,7 @@ func (p segmentView) eachVerifiedBatch(end int64, visit func(record.Batch)) erro
 	return nil
 }
 
-// recordDamage returns a DamageError for cause at pos, and remembers it for [pos, end). It returns
+// recordDamage returns a CorruptionError for cause at pos, and remembers it for [pos, end). It returns
 // ErrGone instead if the segment was dropped, and cause itself if that is an I/O error.
 func (p segmentView) recordDamage(pos, end int64, cause error) error {
 	if p.seg.gone.Load() {
@@ -200,7 +200,7 @@ func (p segmentView) recordDamage(pos, end int64, cause error) error {
 		return cause
 	}
 	assert.Reached("storage: corruption found by a read")
-	err := &DamageError{File: p.seg.name(), Pos: pos, What: cause.Error()}
+	err := &CorruptionError{File: p.seg.name(), Pos: pos, What: cause.Error()}
 	p.seg.setCorrupt(pos, end, err)
 	return err
 }
@@ -225,14 +225,14 @@ func classifyReadError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case err == io.EOF || isDamageError(err):
+	case err == io.EOF || isCorruptionError(err):
 		return io.EOF
 	}
 	return &ioError{err}
 }
 
-// isDamageError reports whether err is or wraps a *DamageError.
-func isDamageError(err error) bool { return errors.As(err, new(*DamageError)) }
+// isCorruptionError reports whether err is or wraps a *CorruptionError.
+func isCorruptionError(err error) bool { return errors.As(err, new(*CorruptionError)) }
 
 // isDiskError reports whether err is a failed read, rather than missing or corrupt bytes.
 func isDiskError(err error) bool { return !errors.Is(err, io.EOF) && errors.As(err, new(*ioError)) }

@@ -29,7 +29,7 @@ func (lw *logWriter) readHistory(id LogID, h historyFilter) ([]byte, []BatchInfo
 	h.producers = map[record.ProducerID]*producerHistory{}
 	// Corruption and failed reads affect only this log. Any other error fails the store.
 	err := wrapDiskError(View{l.state}.Batches(max(l.snapshotEnd, l.state.start), h.add))
-	if err != nil && !isDamageError(err) && !errors.Is(err, ErrUnread) {
+	if err != nil && !isCorruptionError(err) && !errors.Is(err, ErrUnread) {
 		return nil, nil, lw.fail(err)
 	}
 	return l.snapshot.bytes(), h.batches(), err

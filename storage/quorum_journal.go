@@ -22,7 +22,7 @@ func (c Config) quorumJournalConfig() journal.Config {
 	return journal.Config{FileBytes: c.JournalFileBytes, GrowBytes: min(c.JournalGrowBytes, quorumGrowBytes)}
 }
 
-// ErrCorruptQuorum accompanies a DamageError of Open that is about the quorum's journal.
+// ErrCorruptQuorum accompanies a CorruptionError of Open that is about the quorum's journal.
 var ErrCorruptQuorum = errors.New("corrupt metadata log")
 
 // quorumBackupPrefix starts the name of a directory that has a corrupt quorum journal.
@@ -51,7 +51,7 @@ func (q *quorumJournal) open(marker cleanMarker, out *Recovered) error {
 			err = d
 		}
 	}
-	var damage *DamageError
+	var damage *CorruptionError
 	switch {
 	case !errors.As(err, &damage):
 		return err
@@ -60,19 +60,19 @@ func (q *quorumJournal) open(marker cleanMarker, out *Recovered) error {
 	}
 	assert.Reached("storage: corrupt quorum journal set aside")
 	out.Quorum = nil
-	out.QuorumDamage = damage
+	out.QuorumCorruption = damage
 	if out.QuorumBackup, err = setQuorumAside(q.fs); err != nil {
 		return fmt.Errorf("move the metadata log aside after %v: %w", damage, err)
 	}
 	return q.replay(journal.From{}, out)
 }
 
-// quorumReadError converts a read that has failed with EIO to a DamageError. It returns nil for any other
+// quorumReadError converts a read that has failed with EIO to a CorruptionError. It returns nil for any other
 // error, and for nil.
-func quorumReadError(err error) *DamageError {
+func quorumReadError(err error) *CorruptionError {
 	var pathErr *fs.PathError
 	if errors.As(err, &pathErr) && pathErr.Op == "read" && errors.Is(err, syscall.EIO) {
-		return &DamageError{File: path.Join(quorumDir, path.Base(pathErr.Path)), What: "unreadable: " + pathErr.Err.Error()}
+		return &CorruptionError{File: path.Join(quorumDir, path.Base(pathErr.Path)), What: "unreadable: " + pathErr.Err.Error()}
 	}
 	return nil
 }

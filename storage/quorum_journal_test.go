@@ -31,7 +31,7 @@ func cutQuorumJournal(t *testing.T) (*simdisk.Disk, []byte) {
 func TestCorruptQuorumJournalFailsEveryOpen(t *testing.T) {
 	disk, _ := cutQuorumJournal(t)
 	for range 2 {
-		if _, _, err := storage.Open(disk, storage.DefaultConfig()); !errors.Is(err, storage.ErrCorruptQuorum) || !errors.As(err, new(*storage.DamageError)) {
+		if _, _, err := storage.Open(disk, storage.DefaultConfig()); !errors.Is(err, storage.ErrCorruptQuorum) || !errors.As(err, new(*storage.CorruptionError)) {
 			t.Fatalf("got %v, want corruption of the quorum's journal", err)
 		}
 	}
@@ -45,7 +45,7 @@ func TestCorruptQuorumJournalIsSetAsideDespiteCrashes(t *testing.T) {
 		disk, corrupt := cutQuorumJournal(t)
 		disk.CutPowerAt(fuse, rng.Uint64())
 		_, first, err := storage.Open(disk, cfg)
-		if done = err == nil; done && (first.QuorumDamage == nil || first.QuorumBackup != "quorum.corrupt-1") {
+		if done = err == nil; done && (first.QuorumCorruption == nil || first.QuorumBackup != "quorum.corrupt-1") {
 			t.Fatalf("the corruption is not reported: %+v", first)
 		}
 		disk = disk.Crash(rng)

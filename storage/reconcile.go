@@ -182,7 +182,7 @@ func (r *recovery) reconcileLog(l *replayedLog, unchanged map[*segment]bool, pre
 		}
 		err := r.reconcileSegment(l, i, present)
 		switch {
-		case isDamageError(err):
+		case isCorruptionError(err):
 			l.recordLostBytes(p, err)
 		case isDiskError(err):
 			l.setDamage(err)
@@ -203,7 +203,7 @@ func (r *recovery) reconcileLog(l *replayedLog, unchanged map[*segment]bool, pre
 }
 
 // reconcileSegment makes the log's i-th segment and its index match the replayed state. It returns a
-// *DamageError if the segment is missing or too short.
+// *CorruptionError if the segment is missing or too short.
 func (r *recovery) reconcileSegment(l *replayedLog, i int, present map[string]bool) error {
 	p := l.state.segmentAt(i)
 	seg := p.seg
@@ -271,11 +271,11 @@ func (r *recovery) syncSegments(files []vfs.File) error {
 	return nil
 }
 
-// openAtLeast opens the segment's file and returns its size. A missing or shorter file is a *DamageError.
+// openAtLeast opens the segment's file and returns its size. A missing or shorter file is a *CorruptionError.
 func (s *segment) openAtLeast(syncedBytes int64) (f vfs.File, size int64, err error) {
 	f, err = s.open()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, &DamageError{File: s.name(), What: "segment is missing"}
+		return nil, 0, &CorruptionError{File: s.name(), What: "segment is missing"}
 	}
 	if err != nil {
 		return nil, 0, err
@@ -284,7 +284,7 @@ func (s *segment) openAtLeast(syncedBytes int64) (f vfs.File, size int64, err er
 		return nil, 0, fmt.Errorf("size of %s: %w", s.name(), err)
 	}
 	if size < syncedBytes {
-		return nil, 0, &DamageError{File: s.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", syncedBytes)}
+		return nil, 0, &CorruptionError{File: s.name(), Pos: size, What: fmt.Sprintf("segment is truncated; %d bytes were synced", syncedBytes)}
 	}
 	return f, size, nil
 }

@@ -118,11 +118,11 @@ func requireUnused(fsys vfs.FS) error {
 		return fmt.Errorf("list the data directory: %w", err)
 	}
 	if slices.Contains(names, cleanMarkerName) {
-		return &DamageError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
+		return &CorruptionError{File: checkpointName, What: "missing, but a clean-shutdown marker exists"}
 	}
 	used, err := usedDirectory(fsys)
 	if used != "" {
-		return &DamageError{File: checkpointName, What: "missing, but data files exist in " + used}
+		return &CorruptionError{File: checkpointName, What: "missing, but data files exist in " + used}
 	}
 	return err
 }
@@ -225,7 +225,7 @@ func (r *replay) recoveredLogs() ([]RecoveredLog, error) {
 		if l.watermark.isSet {
 			rec.Watermark, rec.HasWatermark = l.watermark.offset, true
 		}
-		rec.Damage = l.reportedDamage()
+		rec.Corruption = l.reportedDamage()
 		rec.Unread = l.state.unreadable
 		rec.Incomplete = l.state.incomplete
 		rec.TailLost = l.tailLost && l.state.damage == nil
@@ -252,7 +252,7 @@ func (l *replayedLog) batchesAfterSnapshot() ([]BatchInfo, error) {
 			}
 			return b.BaseOffset < l.batchesFrom
 		})
-		if isDamageError(err) || isDiskError(err) {
+		if isCorruptionError(err) || isDiskError(err) {
 			l.setDamage(err)
 			return nil, nil
 		}
@@ -279,9 +279,9 @@ func (l *replayedLog) setDamage(err error) {
 	} else {
 		assert.Reached("storage: log corrupt at recovery")
 	}
-	var d *DamageError
+	var d *CorruptionError
 	if !errors.As(err, &d) {
-		d = &DamageError{File: l.state.active.name(), What: err.Error()}
+		d = &CorruptionError{File: l.state.active.name(), What: err.Error()}
 	}
 	v := *l.state
 	v.damage = d

@@ -119,7 +119,7 @@ func (r *repairReplica) repairFrom(source *repairReplica) error {
 			from = found.Next
 			continue
 		}
-		if found.Unrepairable || !errors.As(err, new(*storage.DamageError)) {
+		if found.Unrepairable || !errors.As(err, new(*storage.CorruptionError)) {
 			return err
 		}
 		view, step, err := r.store.Patch(repairLog, found, fetch(found))

@@ -175,7 +175,7 @@ func (r *replay) finish(seq journal.Seq, pos int64) (names []string, err error) 
 // inconsistent returns the error for an intact group that does not follow from the state before it,
 // which means that durable data is missing.
 func (r *replay) inconsistent(what string) error {
-	return &DamageError{File: journalName(r.currentGroup.Seq), Pos: r.currentGroup.Pos,
+	return &CorruptionError{File: journalName(r.currentGroup.Seq), Pos: r.currentGroup.Pos,
 		What: fmt.Sprintf("group %d: %s", r.currentGroup.Number, what)}
 }
 
@@ -321,7 +321,7 @@ func (l *replayedLog) applyExtent(rec journalRecord, w *batchCursor) error {
 		l.hole = err
 	default:
 		assert.Reached("storage: extent data missing")
-		l.hole = &DamageError{File: v.active.name(), Pos: w.pos, What: err.Error()}
+		l.hole = &CorruptionError{File: v.active.name(), Pos: w.pos, What: err.Error()}
 		l.tailLost = rec.kind == kindUnsynced
 		l.lostFrom = rec.firstOffset
 		l.lostSegmentBase = rec.base

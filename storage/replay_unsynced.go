@@ -120,7 +120,7 @@ func (r *recovery) truncateLostTails() error {
 			err = r.files.prepareTruncate(l.state, rec)
 		}
 		switch {
-		case isDamageError(err) || isDiskError(err):
+		case isCorruptionError(err) || isDiskError(err):
 			l.setDamage(err)
 		case err != nil:
 			return err
@@ -163,7 +163,7 @@ func (r *recovery) rewriteExtents() error {
 	err := vfs.ForEach(r.set.fs, len(ranges), len(ranges), func(i int) error {
 		u := &ranges[i]
 		u.err = u.rewriteFrom(u.pos)
-		if isDamageError(u.err) || isDiskError(u.err) {
+		if isCorruptionError(u.err) || isDiskError(u.err) {
 			return nil
 		}
 		return u.err

@@ -23,9 +23,9 @@ func TestResetEndsDamage(t *testing.T) {
 				break
 			}
 		}
-		damaged := func(rec storage.Recovered) *storage.DamageError {
+		damaged := func(rec storage.Recovered) *storage.CorruptionError {
 			i := slices.IndexFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID == id })
-			return rec.Logs[i].Damage
+			return rec.Logs[i].Corruption
 		}
 		if damaged(s.reopen(t)) == nil {
 			t.Fatal("a log that lacks a file is served")

@@ -63,7 +63,7 @@ func viaPageCache(f vfs.File) vfs.File { return f }
 
 // isFileFault reports whether an error is the fault of the file that was read.
 func isFileFault(err error) bool {
-	return isDamageError(err) || errors.Is(err, errCorruptEntry) || errors.Is(err, fs.ErrNotExist) ||
+	return isCorruptionError(err) || errors.Is(err, errCorruptEntry) || errors.Is(err, fs.ErrNotExist) ||
 		errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO)
 }
 
@@ -120,7 +120,7 @@ func (r *runReader) entry(i int64) (e indexEntry, ok bool) {
 		return e, true
 	}
 	if r.indexDamage == nil {
-		r.indexDamage = &DamageError{File: r.part.seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
+		r.indexDamage = &CorruptionError{File: r.part.seg.indexName(), Pos: i * indexEntrySize, What: err.Error()}
 	}
 	if r.noRebuild || r.err != nil {
 		return indexEntry{}, false
@@ -218,7 +218,7 @@ func (r *runReader) read(s runSpan) runContent {
 	buf, err := r.readRun(s.indexEntry)
 	c := runContent{needsRewrite: err != nil || r.indexDamage != nil}
 	if err != nil {
-		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(buf)), What: "cannot be read: " + err.Error()}
+		c.damage = &CorruptionError{File: r.part.seg.name(), Pos: s.pos + int64(len(buf)), What: "cannot be read: " + err.Error()}
 	} else {
 		c.damage = r.index.checkBytes(s.indexEntry, buf)
 	}
@@ -234,7 +234,7 @@ func (r *runReader) read(s runSpan) runContent {
 	case whole && c.damage != nil: // valid batches, but not those that were written
 		c.intact, c.next = nil, s.firstOffset
 	case !whole && c.damage == nil:
-		c.damage = &DamageError{File: r.part.seg.name(), Pos: s.pos + int64(len(c.intact)), What: "wrong leader epoch"}
+		c.damage = &CorruptionError{File: r.part.seg.name(), Pos: s.pos + int64(len(c.intact)), What: "wrong leader epoch"}
 	}
 	return c
 }

@@ -17,7 +17,7 @@ import (
 // A Salvage is a plan to rebuild a data directory that no process has open.
 type Salvage struct {
 	// Cause is what is wrong with the checkpoint or the journal, or nil.
-	Cause *DamageError
+	Cause *CorruptionError
 	// Logs are ascending by id.
 	Logs []SalvagedLog
 	// UnusedLogs are the logs that have files, although they were deleted or never created.
@@ -48,8 +48,8 @@ type SalvagedLog struct {
 	// StartUnknown says that the log start offset may have been different. Deleted records
 	// may be back, and lost ones may have been deleted.
 	StartUnknown bool
-	// Damaged says that a file of the log is corrupt or missing, or that the log is out of service.
-	Damaged bool
+	// Corrupt says that a file of the log is corrupt or missing, or that the log is out of service.
+	Corrupt bool
 	// Accepted says that an operator has accepted these losses in an earlier salvage.
 	Accepted bool
 	// HasFiles says that the log has a segment on disk.
@@ -93,7 +93,7 @@ func PlanSalvage(fsys vfs.FS, cfg Config, selected func(LogID) bool) (*Salvage, 
 
 // planSalvage reads what is known about each log, and then assembles the selected logs from their segments.
 // cause is the result of findMetadataDamage.
-func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogID) bool) (*Salvage, error) {
+func planSalvage(fsys vfs.FS, cfg Config, cause *CorruptionError, selected func(LogID) bool) (*Salvage, error) {
 	m, err := readSalvageMetadata(fsys, cfg, cause)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func planSalvage(fsys vfs.FS, cfg Config, cause *DamageError, selected func(LogI
 	return m.plan(fsys, cause, selected)
 }
 
-func (m *salvageMetadata) plan(fsys vfs.FS, cause *DamageError, selected func(LogID) bool) (_ *Salvage, err error) {
+func (m *salvageMetadata) plan(fsys vfs.FS, cause *CorruptionError, selected func(LogID) bool) (_ *Salvage, err error) {
 	p := &Salvage{fs: fsys, Cause: cause, LogsMayBeMissing: !m.complete || m.hasMissingLogsMark, UnusedLogs: sortedIDs(m.unused)}
 	if selected == nil {
 		p.metadata = m
@@ -142,7 +142,7 @@ func (p *Salvage) Apply(opts SalvageOptions) error {
 }
 
 // OpenOrSalvage is Open, but salvages a directory whose checkpoint or journal is corrupt,
-// missing or inconsistent. Logs that may have lost records come back with Damage.
+// missing or inconsistent. Logs that may have lost records come back with Corruption.
 func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 	s, out, openErr := Open(fsys, cfg)
 	if !Salvageable(openErr) && !errors.Is(openErr, syscall.EIO) {
@@ -175,17 +175,17 @@ func OpenOrSalvage(fsys vfs.FS, cfg Config) (*Store, Recovered, error) {
 // Salvageable reports whether an error of Open is corruption that a salvage can remove. That excludes the
 // files of the metadata quorum, which a salvage does not touch.
 func Salvageable(err error) bool {
-	var d *DamageError
+	var d *CorruptionError
 	return errors.As(err, &d) && !strings.HasPrefix(d.File, quorumDir)
 }
 
 // findMetadataDamage returns the corruption that makes Open reject the checkpoint or the journal, if any.
-func findMetadataDamage(fsys vfs.FS) (*DamageError, error) {
+func findMetadataDamage(fsys vfs.FS) (*CorruptionError, error) {
 	_, err := replayReadOnly(fsys)
 	if errors.Is(err, syscall.EIO) { // only an error that persists counts
 		_, err = replayReadOnly(fsys)
 	}
-	var d *DamageError
+	var d *CorruptionError
 	var pathErr *fs.PathError
 	switch {
 	case errors.As(err, &d):
@@ -196,7 +196,7 @@ func findMetadataDamage(fsys vfs.FS) (*DamageError, error) {
 		if i := strings.LastIndex(pathErr.Path, journalDir+"/"); i >= 0 && strings.HasSuffix(pathErr.Path, ".journal") {
 			file = pathErr.Path[i:]
 		}
-		return &DamageError{File: file, What: "unreadable: " + pathErr.Err.Error()}, nil
+		return &CorruptionError{File: file, What: "unreadable: " + pathErr.Err.Error()}, nil
 	}
 	return nil, err
 }

@@ -44,7 +44,7 @@ func (m salvageManifest) encode() []byte {
 // ignored: the files that are in place can be salvaged again.
 func readManifest(fsys vfs.FS) (*salvageManifest, error) {
 	payload, err := checkpoint.Read(tolerantFS{fsys}, manifestName)
-	if errors.Is(err, fs.ErrNotExist) || isDamageError(err) {
+	if errors.Is(err, fs.ErrNotExist) || isCorruptionError(err) {
 		return nil, nil
 	}
 	if err != nil {

@@ -3,7 +3,7 @@ package storage
 import "github.com/pawlbroker/pawl/storage/record"
 
 // The checkpoint has no field for the salvage mark. It is stored as the log's corruption, so that releases without
-// salvages also keep the log offline: a DamageError whose File is salvageMarkFile and whose Pos has these flags.
+// salvages also keep the log offline: a CorruptionError whose File is salvageMarkFile and whose Pos has these flags.
 // Only decodeMark and logMark.encode know that encoding.
 const (
 	salvageMarkFile = "salvaged"
@@ -30,10 +30,10 @@ type SalvageMark struct {
 	AwaitsJournal bool
 }
 
-// SalvageMark decodes l.Damage, and reports whether that is a mark rather than real corruption. If the
-// result has Prefix or Accepted, l.View, l.Snapshot and l.After are valid although l.Damage is set.
+// SalvageMark decodes l.Corruption, and reports whether that is a mark rather than real corruption. If the
+// result has Prefix or Accepted, l.View, l.Snapshot and l.After are valid although l.Corruption is set.
 func (l *RecoveredLog) SalvageMark() (SalvageMark, bool) {
-	if m := decodeMark(l.Damage); m != nil {
+	if m := decodeMark(l.Corruption); m != nil {
 		return m.SalvageMark, true
 	}
 	return SalvageMark{}, false
@@ -51,7 +51,7 @@ type logMark struct {
 }
 
 // decodeMark returns nil if d is nil or real corruption.
-func decodeMark(d *DamageError) *logMark {
+func decodeMark(d *CorruptionError) *logMark {
 	if d == nil || d.File != salvageMarkFile {
 		return nil
 	}
@@ -60,11 +60,11 @@ func decodeMark(d *DamageError) *logMark {
 }
 
 // encode is the inverse of decodeMark.
-func (m *logMark) encode() *DamageError {
+func (m *logMark) encode() *CorruptionError {
 	if m == nil {
 		return nil
 	}
-	d := &DamageError{File: salvageMarkFile, What: m.reason}
+	d := &CorruptionError{File: salvageMarkFile, What: m.reason}
 	if m.endUnknown {
 		d.Pos |= markEndUnknown
 	}
@@ -82,14 +82,14 @@ func (m *logMark) encode() *DamageError {
 
 func (l *Log) setSalvageMark(m *logMark) {
 	m.end, m.generation = l.state.end, l.state.generation
-	l.setRareState(l.startSnapshot(), m)
+	l.setColdState(l.startSnapshot(), m)
 }
 
-func (l *Log) clearSalvageMark() { l.setRareState(l.startSnapshot(), nil) }
+func (l *Log) clearSalvageMark() { l.setColdState(l.startSnapshot(), nil) }
 
 // salvageMark returns the log's mark, or nil if it has none or has changed since it was marked.
 func (l *Log) salvageMark() *logMark {
-	if m := l.rareState().mark; m != nil && m.end == l.state.end && m.generation == l.state.generation {
+	if m := l.coldState().mark; m != nil && m.end == l.state.end && m.generation == l.state.generation {
 		return m
 	}
 	return nil
@@ -98,7 +98,7 @@ func (l *Log) salvageMark() *logMark {
 // reportedDamage returns why the log must not be served: its mark, its corruption, or nil. If the salvage left a
 // readable log, corruption is new and takes precedence. Otherwise it may be a segment that was left without files on
 // purpose, for lost offsets.
-func (l *Log) reportedDamage() *DamageError {
+func (l *Log) reportedDamage() *CorruptionError {
 	mark := l.salvageMark()
 	leftReadable := mark == nil || mark.Prefix || mark.Accepted
 	if leftReadable && l.state.damage != nil {

@@ -13,9 +13,9 @@ import (
 // mergeLog assembles a log from the intact batches of its sources, the most trusted first, and updates l to match.
 // The result starts out as a prefix, until there is a sign of a lost offset or of a stale batch.
 func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
-	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Damaged: l.corrupt, isPrefix: true}
+	out := SalvagedLog{ID: l.id, metadata: l, StartUnknown: !l.exact, Corrupt: l.corrupt, isPrefix: true}
 	if l.mark != nil {
-		out.Damaged, out.isPrefix = !l.mark.Accepted, l.mark.Prefix
+		out.Corrupt, out.isPrefix = !l.mark.Accepted, l.mark.Prefix
 	}
 	sources := l.usableSources()
 	out.Start, out.End = l.start, l.end
@@ -29,7 +29,7 @@ func mergeLog(fsys vfs.FS, l *logMetadata) (SalvagedLog, error) {
 	}
 	out.finish()
 	// An earlier acceptance still holds if no offsets are newly lost and no journal record is missing.
-	out.Accepted = l.mark != nil && !out.Damaged && l.exact
+	out.Accepted = l.mark != nil && !out.Corrupt && l.exact
 	return out, nil
 }
 
@@ -266,7 +266,7 @@ func (l *SalvagedLog) listLost() {
 		l.Lost = append(l.Lost, OffsetRange{next, l.End})
 	}
 	if len(l.Lost) > 0 {
-		l.Damaged = true
+		l.Corrupt = true
 		l.isPrefix = false
 	}
 }
@@ -303,7 +303,7 @@ func eachBatchInRange(fsys vfs.FS, r intactRange, f func(b record.Batch, pos int
 			return file.err
 		}
 		if err != nil {
-			return &DamageError{File: r.source.seg.name(), Pos: w.pos, What: "changed during the salvage: " + err.Error()}
+			return &CorruptionError{File: r.source.seg.name(), Pos: w.pos, What: "changed during the salvage: " + err.Error()}
 		}
 		if err := f(b, w.pos); err != nil {
 			return err

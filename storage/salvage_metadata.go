@@ -106,7 +106,7 @@ func (s *salvageSource) isCompacted() bool { return s.seg.generation >= compacte
 
 // readSalvageMetadata reads the checkpoint, the journal and the file names, in that order. cause is the
 // corruption that Open would report in the first two, or nil if they are intact.
-func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageMetadata, error) {
+func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *CorruptionError) (*salvageMetadata, error) {
 	m := &salvageMetadata{logs: map[LogID]*logMetadata{}, unused: map[LogID]bool{}, shared: partSet{}, indexInterval: cfg.IndexIntervalBytes}
 	from, err := m.readCheckpoint(fsys, cause)
 	if err != nil {
@@ -127,7 +127,7 @@ func readSalvageMetadata(fsys vfs.FS, cfg Config, cause *DamageError) (*salvageM
 }
 
 // readCheckpoint returns the first journal file to read, or 0 if the checkpoint is unusable.
-func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journal.Seq, error) {
+func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *CorruptionError) (journal.Seq, error) {
 	s := newLogSet(fsys)
 	var c decodedCheckpoint
 	payload, err := checkpoint.Read(tolerantFS{fsys}, checkpointName)
@@ -135,7 +135,7 @@ func (m *salvageMetadata) readCheckpoint(fsys vfs.FS, cause *DamageError) (journ
 		c, err = s.loadCheckpoint(tolerantFS{fsys}, payload)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist) || isDamageError(err):
+	case errors.Is(err, fs.ErrNotExist) || isCorruptionError(err):
 		m.complete = cause == nil // without a cause, the directory has never been used
 		// The journal may refer to parts in whichever of the two files is intact.
 		for _, name := range []string{checkpointName, baseName} {
@@ -200,7 +200,7 @@ func metadataOf(log *Log) *logMetadata {
 
 // readJournal applies the groups from the file first on. If first is 0, because the checkpoint is
 // unusable, it reads the newest files that are numbered consecutively.
-func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *DamageError) error {
+func (m *salvageMetadata) readJournal(fsys vfs.FS, first journal.Seq, cause *CorruptionError) error {
 	marker, clean := readCleanMarker(fsys)
 	synced, err := readSyncedGroup(fsys)
 	if err != nil {

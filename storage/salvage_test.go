@@ -192,8 +192,8 @@ func (h *salvageHistory) verifySalvaged(plan *storage.Salvage, before simdisk.Co
 	}
 	for i, planned := range plan.Logs {
 		got := rec.Logs[i]
-		if mark, _ := got.SalvageMark(); got.Damage != nil && !mark.Accepted || got.View.Start() != planned.Start || got.View.End() != planned.End {
-			t.Fatalf("log %s is [%d,%d) with %v; planned %+v", got.ID, got.View.Start(), got.View.End(), got.Damage, planned)
+		if mark, _ := got.SalvageMark(); got.Corruption != nil && !mark.Accepted || got.View.Start() != planned.Start || got.View.End() != planned.End {
+			t.Fatalf("log %s is [%d,%d) with %v; planned %+v", got.ID, got.View.Start(), got.View.End(), got.Corruption, planned)
 		}
 		served := batchesOf(t, got.View)
 		for _, b := range served {
@@ -292,12 +292,12 @@ func TestOpenOrSalvageNeverPresentsAFalseLog(t *testing.T) {
 			}
 			for _, l := range rec.Logs {
 				mark, _ := l.SalvageMark()
-				if l.Damage != nil && !mark.Prefix {
+				if l.Corruption != nil && !mark.Prefix {
 					continue
 				}
 				batches := batchesOf(t, l.View)
 				h.requireHistoric(l.ID, batches)
-				if want := h.logs[l.ID]; l.Damage == nil && (want == nil || l.View.Start() != want.start || l.View.End() != want.end) {
+				if want := h.logs[l.ID]; l.Corruption == nil && (want == nil || l.View.Start() != want.start || l.View.End() != want.end) {
 					t.Fatalf("log %s is [%d,%d) without a mark", l.ID, l.View.Start(), l.View.End())
 				}
 				if mark.Prefix {
@@ -309,8 +309,8 @@ func TestOpenOrSalvageNeverPresentsAFalseLog(t *testing.T) {
 			_, again, err := storage.Open(h.disk.Kill(), h.cfg)
 			must(t, err)
 			for i, l := range again.Logs {
-				if (l.Damage == nil) != (rec.Logs[i].Damage == nil) {
-					t.Fatalf("log %s had %v, and has %v after a restart", l.ID, rec.Logs[i].Damage, l.Damage)
+				if (l.Corruption == nil) != (rec.Logs[i].Corruption == nil) {
+					t.Fatalf("log %s had %v, and has %v after a restart", l.ID, rec.Logs[i].Corruption, l.Corruption)
 				}
 			}
 		})
@@ -410,7 +410,7 @@ func TestResumeRemovesTheMark(t *testing.T) {
 	s.disk = s.disk.Crash(rand.New(rand.NewPCG(1, 1)))
 	for _, l := range s.reopen(t).Logs[1:] {
 		if _, marked := l.SalvageMark(); marked == (l.ID == ids()[0]) || len(readAll(t, l.View, s.want[l.ID])) > 0 {
-			t.Errorf("log %s has %v", l.ID, l.Damage)
+			t.Errorf("log %s has %v", l.ID, l.Corruption)
 		}
 	}
 }

@@ -158,7 +158,7 @@ func (w *salvageWriter) writeLog(l *SalvagedLog) error {
 		state:       state,
 		snapshot:    encodedSnapshot(meta.snapshot),
 		snapshotEnd: meta.snapshotEnd,
-		rare:        &rareLogState{startSnapshot: encodedSnapshot(meta.startSnapshot)},
+		cold:        &coldLogState{startSnapshot: encodedSnapshot(meta.startSnapshot)},
 	}
 	if meta.exact { // a missing group may have raised or lowered it
 		log.watermark = meta.watermark

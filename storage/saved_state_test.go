@@ -180,7 +180,7 @@ func sharedData(parts []storage.Part) (data []string) {
 
 func (s *savedState) check() {
 	store, log := s.open(s.disk.CopyAfterCrash(s.Rand))
-	s.Require(log.Damage == nil, "%v", log.Damage)
+	s.Require(log.Corruption == nil, "%v", log.Corruption)
 	s.Require(log.View.Start() == s.start && log.View.End() == s.end, "recovered [%d, %d), want [%d, %d)", log.View.Start(), log.View.End(), s.start, s.end)
 	s.Require(log.HasWatermark && log.Watermark == s.watermark, "recovered the watermark %d (saved: %t), want %d", log.Watermark, log.HasWatermark, s.watermark)
 	s.Require(len(readBatches(s.T, log.View)) == int(s.end-s.start), "batches are missing")
@@ -217,7 +217,7 @@ func (s *savedState) checkDamagedCopy() {
 	s.Require(log.Watermark <= log.View.End(), "recovered the watermark %d in a log that ends at %d", log.Watermark, log.View.End())
 	s.Reached("incomplete log", log.Incomplete)
 	want := []byte("newer")
-	if log.Damage == nil || log.Incomplete {
+	if log.Corruption == nil || log.Incomplete {
 		s.checkProducerInput(log)
 	} else {
 		s.Reached("corrupt log", true)
@@ -225,5 +225,5 @@ func (s *savedState) checkDamagedCopy() {
 	}
 	s.must(errors.Join(store.BeginCheckpoint([]storage.Snapshot{{Data: []byte("newer")}}), store.FinishCheckpoint()))
 	_, again := s.open(disk.Kill())
-	s.Require(bytes.Equal(again.Snapshot, want), "a log with the damage %v has saved the snapshot %q, want %q", log.Damage, again.Snapshot, want)
+	s.Require(bytes.Equal(again.Snapshot, want), "a log with the damage %v has saved the snapshot %q, want %q", log.Corruption, again.Snapshot, want)
 }

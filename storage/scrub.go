@@ -24,9 +24,9 @@ func (v View) Scrub(from record.Offset, maxBytes int64) (next record.Offset, rea
 	next, readBytes, err = p.scrub(from, max(maxBytes, 1))
 	switch {
 	case errors.Is(err, errCorruptEntry):
-		err = &DamageError{File: p.seg.indexName(), What: err.Error()}
+		err = &CorruptionError{File: p.seg.indexName(), What: err.Error()}
 	case errors.Is(err, fs.ErrNotExist):
-		err = &DamageError{File: p.seg.name(), What: err.Error()}
+		err = &CorruptionError{File: p.seg.name(), What: err.Error()}
 	}
 	if next <= from { // no progress, as when the index is unusable: skip the rest of the segment
 		next = p.next

@@ -71,7 +71,7 @@ type byteRange struct{ from, to int64 }
 
 type corruptRange struct {
 	byteRange
-	err *DamageError
+	err *CorruptionError
 }
 
 const logsDir = "logs"
@@ -172,7 +172,7 @@ func (s *segment) truncatedTo(size int64, next record.Offset, entries int64, max
 
 // knownState reports whether the batches of an index entry are known to be intact, or returns their known
 // corruption.
-func (s *segment) knownState(e indexEntry) (intact bool, err *DamageError) {
+func (s *segment) knownState(e indexEntry) (intact bool, err *CorruptionError) {
 	if e.pos >= s.verifyBelow {
 		return true, nil
 	}
@@ -220,7 +220,7 @@ func (s *segment) setIntact(from, to int64) {
 }
 
 // setCorrupt records corruption in [from, to).
-func (s *segment) setCorrupt(from, to int64, err *DamageError) {
+func (s *segment) setCorrupt(from, to int64, err *CorruptionError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cache := s.ensureVerifyCache()

@@ -23,7 +23,7 @@ const (
 
 // SetAside durably copies the batches of a log from an offset on to a file in SetAsideDir, and never changes the log.
 // It returns their size, also with ErrNoSpace, which it reports rather than leave less than keepFreeBytes on the disk.
-// The store also survives ErrUnknownLog, ErrGone and ErrUnread, which may wrap a *DamageError.
+// The store also survives ErrUnknownLog, ErrGone and ErrUnread, which may wrap a *CorruptionError.
 //
 // The file's name has a checksum of the batches, so a repetition replaces the file, but a different tail does not.
 func (lw *logWriter) SetAside(id LogID, from record.Offset, keepFreeBytes int64) (size int64, err error) {

@@ -175,7 +175,7 @@ func TestSalvageKeepsTheSharedPartsThatRemain(t *testing.T) {
 			files := m.disk.Contents()
 			c.damage(files, older)
 			disk := simdisk.New().Restore(files)
-			var d *storage.DamageError
+			var d *storage.CorruptionError
 			if _, _, err := storage.Open(disk, storage.DefaultConfig()); !errors.As(err, &d) || d.File != c.file {
 				t.Fatalf("open: %v", err)
 			}
@@ -221,8 +221,8 @@ func TestChangedLogLeavesItsSegmentsAndEpochsToTheBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := recovered.Logs[0]
-	if got.Damage != nil || got.View.End() != want.End() || !slices.Equal(got.View.Epochs(), want.Epochs()) || got.Watermark != 150 {
-		t.Errorf("recovered a log that ends at %d, with the watermark %d and the damage %v", got.View.End(), got.Watermark, got.Damage)
+	if got.Corruption != nil || got.View.End() != want.End() || !slices.Equal(got.View.Epochs(), want.Epochs()) || got.Watermark != 150 {
+		t.Errorf("recovered a log that ends at %d, with the watermark %d and the damage %v", got.View.End(), got.Watermark, got.Corruption)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestJournalThatRefersToAMissingPartIsCorrupt(t *testing.T) {
 		files[name] = other.disk.Contents()[name]
 	}
 	_, _, err := storage.Open(simdisk.New().Restore(files), storage.DefaultConfig())
-	if d := new(*storage.DamageError); !errors.As(err, d) || !strings.Contains((*d).What, "lacks a part") {
+	if d := new(*storage.CorruptionError); !errors.As(err, d) || !strings.Contains((*d).What, "lacks a part") {
 		t.Errorf("open: %v", err)
 	}
 }

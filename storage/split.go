@@ -47,7 +47,7 @@ var errNoSplit = errors.New("no split is in progress")
 // copying (see splitCostRatio). If progress.Swap is set, it has made a copy, and Split must be called next.
 //
 // It may run concurrently with any method except Compact, Rewrite, Split and Close. The store stays usable after
-// ErrGone, ErrNoSpace, ErrUnread and a *DamageError.
+// ErrGone, ErrNoSpace, ErrUnread and a *CorruptionError.
 func (cp *compactor) CopyTail(v View, maxBytes int64, urgent bool) (progress CompactionProgress, err error) {
 	if err := cp.checkUsable(); err != nil || v.state == nil || len(v.state.sealed) == 0 {
 		return progress, err
@@ -65,7 +65,7 @@ func (cp *compactor) CopyTail(v View, maxBytes int64, urgent bool) (progress Com
 		progress.Swap = true
 		return progress, nil
 	}
-	survivable := errors.Is(err, ErrGone) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrUnread) || isDamageError(err)
+	survivable := errors.Is(err, ErrGone) || errors.Is(err, ErrNoSpace) || errors.Is(err, ErrUnread) || isCorruptionError(err)
 	if !survivable {
 		return progress, cp.fail(err)
 	}

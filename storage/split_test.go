@@ -121,7 +121,7 @@ func TestCopyTailDeclines(t *testing.T) {
 		t.Errorf("with room for a tiny step: %v", err)
 	}
 	l.disk.FlipBit(l.view().Files()[0], l.view().Size()-1, 0)
-	if _, err := l.store.CopyTail(l.view(), splitStepBytes, true); !errors.As(err, new(*storage.DamageError)) {
+	if _, err := l.store.CopyTail(l.view(), splitStepBytes, true); !errors.As(err, new(*storage.CorruptionError)) {
 		t.Errorf("with corrupt input: %v", err)
 	}
 	l.disk.FlipBit(l.view().Files()[0], l.view().Size()-1, 0)

@@ -35,8 +35,8 @@ func (s *teller) open() {
 	fmt.Fprintf(&s.sb, "clean=%t replayed=%d groups\n", rec.Clean, rec.Groups)
 	for _, l := range rec.Logs {
 		fmt.Fprintf(&s.sb, "log %c: [%d,%d) snapshot=%q after=%d batches", l.ID.Topic[0], l.View.Start(), l.View.End(), l.Snapshot, len(l.After))
-		if l.Damage != nil {
-			fmt.Fprintf(&s.sb, " damaged: %s at %d", short(l.Damage.File), l.Damage.Pos)
+		if l.Corruption != nil {
+			fmt.Fprintf(&s.sb, " damaged: %s at %d", short(l.Corruption.File), l.Corruption.Pos)
 		}
 		s.sb.WriteByte('\n')
 	}
@@ -48,7 +48,7 @@ func short(file string) string {
 }
 
 func (s *teller) failed(err error) bool {
-	var d *storage.DamageError
+	var d *storage.CorruptionError
 	switch {
 	case err == nil:
 		return false

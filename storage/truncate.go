@@ -15,7 +15,7 @@ import (
 //   - applyTruncate shortens the files and updates the log in memory.
 
 // Truncate durably removes every batch that extends beyond end. It does nothing to a log that is
-// unknown or ends at or before end. After ErrNoSpace, ErrUnread or a *DamageError nothing has
+// unknown or ends at or before end. After ErrNoSpace, ErrUnread or a *CorruptionError nothing has
 // changed.
 //
 // The truncated segment is sealed and the log continues in a new file, so bytes that a reader is

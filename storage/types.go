@@ -29,9 +29,9 @@ var (
 	ErrUnknownLog = errors.New("unknown log")
 )
 
-// A DamageError reports corruption: durable bytes differ from what was written. A log never serves
+// A CorruptionError reports corruption: durable bytes differ from what was written. A log never serves
 // such bytes.
-type DamageError = vfs.DamageError
+type CorruptionError = vfs.CorruptionError
 
 // LogID identifies a partition's log. It uses the topic id instead of the name, so that a
 // re-created topic shares nothing with the deleted one.
@@ -121,9 +121,9 @@ type EpochStart struct {
 
 // Recovered describes the contents of a data directory after recovery.
 type Recovered struct {
-	// QuorumDamage is why the quorum's journal was moved to the directory QuorumBackup, or nil.
-	QuorumDamage *DamageError
-	QuorumBackup string
+	// QuorumCorruption is why the quorum's journal was moved to the directory QuorumBackup, or nil.
+	QuorumCorruption *CorruptionError
+	QuorumBackup     string
 
 	Logs    []RecoveredLog // by id
 	Quorum  [][]byte       // the quorum's records, oldest first
@@ -135,20 +135,20 @@ type Recovered struct {
 
 	// SalvageCause is why OpenOrSalvage rebuilt the store, or nil. SalvageDir has the old files. It is also set
 	// while the store awaits a journal that was missing from its volume, and after a restoration from that journal.
-	SalvageCause *DamageError
+	SalvageCause *CorruptionError
 	SalvageDir   string
 }
 
 // RecoveredLog is one log as recovered.
 type RecoveredLog struct {
-	ID       LogID
-	View     View
-	Snapshot []byte       // the partition snapshot in the last checkpoint
-	After    []BatchInfo  // the batches appended after Snapshot was taken, in order
-	Damage   *DamageError // not nil if the log must not be served
-	Unread   bool         // Damage is an I/O error, so the next Open may find the log intact
-	TailLost bool         // this Open truncated the log, because unsynced appends were lost
-	// Incomplete is set if Damage is only missing bytes, which Store.Patch can restore. The other
+	ID         LogID
+	View       View
+	Snapshot   []byte           // the partition snapshot in the last checkpoint
+	After      []BatchInfo      // the batches appended after Snapshot was taken, in order
+	Corruption *CorruptionError // not nil if the log must not be served
+	Unread     bool             // Damage is an I/O error, so the next Open may find the log intact
+	TailLost   bool             // this Open truncated the log, because unsynced appends were lost
+	// Incomplete is set if Corruption is only missing bytes, which Store.Patch can restore. The other
 	// fields are valid.
 	Incomplete bool
 	// Watermark is the log's last saved high watermark, if HasWatermark is set.

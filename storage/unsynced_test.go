@@ -101,8 +101,8 @@ func TestInvalidUnsyncedExtent(t *testing.T) {
 				_, recovered, err := storage.Open(disk, cfg)
 				must(t, err)
 				log := recovered.Logs[0]
-				if (log.Damage != nil) != tc.corrupt || (len(findings) > 0) != tc.corrupt {
-					t.Fatalf("corruption %v, findings %v; want corrupt=%v", log.Damage, findings, tc.corrupt)
+				if (log.Corruption != nil) != tc.corrupt || (len(findings) > 0) != tc.corrupt {
+					t.Fatalf("corruption %v, findings %v; want corrupt=%v", log.Corruption, findings, tc.corrupt)
 				}
 				if !tc.corrupt && log.View.End() != 1 {
 					t.Fatalf("the log ends at %d, want 1", log.View.End())

@@ -92,7 +92,7 @@ func (v View) Find(from, limit record.Offset, maxBytes int64) (Region, bool) {
 //
 // Bytes that this process did not write are verified before they are first returned. The error is
 // ErrOutOfRange if from is outside the log, ErrGone if the bytes were removed after the view was
-// taken, or a *DamageError.
+// taken, or a *CorruptionError.
 func (v View) Read(from, limit record.Offset, maxBytes int64) (Region, error) {
 	if from < v.Start() || from > v.End() {
 		return Region{}, fmt.Errorf("read offset %d in [%d, %d]: %w", from, v.Start(), v.End(), ErrOutOfRange)

@@ -78,7 +78,7 @@ func (w *watermarkWorld) restart(id storage.LogID) {
 	w.must(err)
 	w.store = store
 	for _, log := range recovered.Logs {
-		w.Require(log.Damage == nil, "%v", log.Damage)
+		w.Require(log.Corruption == nil, "%v", log.Corruption)
 		w.ends[log.ID] = log.View.End()
 		if log.ID != id {
 			w.Require(!log.HasWatermark, "another log has the watermark %d", log.Watermark)
@@ -181,8 +181,8 @@ func TestCorruptOrUnknownLogTakesNoWatermark(t *testing.T) {
 		disk = disk.Kill()
 		store, recovered, err := storage.Open(disk, storage.DefaultConfig())
 		must(t, err)
-		if log := recovered.Logs[0]; log.Damage == nil || log.Watermark != 0 || len(recovered.Logs) > 1 {
-			t.Fatalf("recovered %d logs, the first with the watermark %d and the damage %v", len(recovered.Logs), log.Watermark, log.Damage)
+		if log := recovered.Logs[0]; log.Corruption == nil || log.Watermark != 0 || len(recovered.Logs) > 1 {
+			t.Fatalf("recovered %d logs, the first with the watermark %d and the damage %v", len(recovered.Logs), log.Watermark, log.Corruption)
 		}
 		must(t, errors.Join(store.BeginCheckpoint(nil), store.FinishCheckpoint()))
 		must(t, store.SaveWatermarks([]storage.Watermark{{Log: id, Offset: 1}, {Log: ids()[1]}}, false))

@@ -27,13 +27,13 @@ check.modules = @$(foreach module,$(MODULES),$(or $(check-module.$(module)),$(er
 ## SUITE=platforms: go vet for macOS, and of pawl, pawltest and pawlsim for Windows
 define check.platforms
 @$(call again,GOOS=darwin GOARCH=arm64 $(GO) vet ./...)
-@$(call again,GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/pawl/... ./cmd/pawlsim)
+@$(call again,GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/pawl/... ./cmd/pawlsim ./broker/server/config/... ./workloads/chaos/...)
 endef
 
 ## SUITE=console: ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
 define check.console
 @$(call again,cd broker/server/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
-@$(call again,cd sim/internal/report && PATH="$(CURDIR)/broker/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
+@$(call again,cd sim/internal/report && PATH="$(CURDIR)/broker/server/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)
 endef
 
 # The packages of docs/reference/go-packages.md.

@@ -11,7 +11,7 @@ SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore checker/delay script migra
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
 # The packages in which SUITE=short does less than SUITE=unit.
-SLOW_TESTS = $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u)
+SLOW_TESTS = $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/testutil/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u)
 
 # unit-tests FLAGS,PACKAGES,OMITTED: tests those that are in none of OMITTED, PROCESS_TESTS and SIM_TESTS. Many wait for timers, so more run than there are cores.
 unit-tests = $(GOTEST) -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \

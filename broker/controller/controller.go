@@ -1,6 +1,6 @@
 // Package controller implements the controller's logic: topics, configs, replica
 // placement, leader election, broker registration and producer id blocks. Package
-// office runs it on the leader of the metadata quorum.
+// quorumcontroller runs it on the leader of the metadata quorum.
 //
 // The controller is event-sourced. A handler reads a metadata image and returns
 // records and a response; it changes no state. The response may be sent once the

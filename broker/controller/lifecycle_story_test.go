@@ -126,7 +126,7 @@ func (s *adminStory) start(words []string) []metadata.Record {
 // damaged=topic/0@3 for a report with partition epoch 3, or unreadable for a malformed
 // tag.
 func (s *adminStory) tagDamaged(words []string, tags *kmsg.Tags) {
-	var damaged []wire.DamagedLog
+	var damaged []wire.CorruptLog
 	for _, w := range words {
 		if name, ok := strings.CutPrefix(w, "damaged="); ok {
 			topic, index, _ := strings.Cut(name, "/")
@@ -135,7 +135,7 @@ func (s *adminStory) tagDamaged(words []string, tags *kmsg.Tags) {
 			if !ok {
 				t = &metadata.Topic{}
 			}
-			d := wire.DamagedLog{Topic: t.ID, Index: number32[int32](index)}
+			d := wire.CorruptLog{Topic: t.ID, Index: number32[int32](index)}
 			if p, ok := s.m.Partition(d.Topic, d.Index); ok {
 				d.Epoch = p.Epoch
 			}
@@ -146,10 +146,10 @@ func (s *adminStory) tagDamaged(words []string, tags *kmsg.Tags) {
 		}
 	}
 	if len(damaged) > 0 {
-		wire.SetTagBytes(tags, wire.TagDamaged, wire.EncodeDamaged(damaged))
+		wire.SetTagBytes(tags, wire.TagCorrupt, wire.EncodeCorrupt(damaged))
 	}
 	if slices.Contains(words, "unreadable") {
-		wire.SetTagBytes(tags, wire.TagDamaged, []byte{1})
+		wire.SetTagBytes(tags, wire.TagCorrupt, []byte{1})
 	}
 }
 

@@ -318,15 +318,15 @@ func (w *replicationModel) register(t *rapid.T, n metadata.NodeID) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.IncarnationID, req.LogDirs = int32(n), [16]byte{node.process}, [][16]byte{{node.directory}}
 	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: "PLAINTEXT", Host: "h", Port: 1})
-	var damaged []wire.DamagedLog
+	var damaged []wire.CorruptLog
 	for topic := range w.image().Topics() {
 		for p := range w.image().Partitions(topic.ID) {
 			if node.damaged[partitionID{p.Topic, p.Index}] {
-				damaged = append(damaged, wire.DamagedLog{Topic: p.Topic, Index: p.Index})
+				damaged = append(damaged, wire.CorruptLog{Topic: p.Topic, Index: p.Index})
 			}
 		}
 	}
-	wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(damaged))
+	wire.SetTagBytes(&req.UnknownTags, wire.TagCorrupt, wire.EncodeCorrupt(damaged))
 	if w.decide(t, req).(*kmsg.BrokerRegistrationResponse).ErrorCode != 0 {
 		return
 	}

@@ -82,11 +82,11 @@ func (c *guardedClock) read(now clock.Instant) (record.Timestamp, bool) {
 }
 
 // ObserveWall gives the member a reading of the node's wall clock.
-func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Out) {
+func (m *Member) ObserveWall(wall record.Timestamp, now clock.Instant, out *Output) {
 	probation := cmp.Or(m.cfg.JumpProbation, defaultJumpProbation)
 	jumpedForward := m.wallClock.observe(clockReading{wall: wall, takenAt: now, valid: true}, m.cfg.MaxDrift, probation)
 	if jumpedForward {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "wall clock jumped forward; expiration ignores the jump for now",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "wall clock jumped forward; expiration ignores the jump for now",
 			Attrs: []slog.Attr{slog.Int64("jump_ms", int64(wall-m.wallClock.trusted.extrapolate(now))), slog.Duration("ignored_for", probation)}})
 	}
 }

@@ -29,7 +29,7 @@ func (m *Member) HasLease(now clock.Instant) bool { return now < m.leaseExpiry }
 
 // logLease warns when the lease has been expired for leaseWarnDelay, and logs the renewal that follows a
 // warning. It sets checkAt to the next time at which a warning may be due.
-func (m *Member) logLease(now clock.Instant, out *Out) {
+func (m *Member) logLease(now clock.Instant, out *Output) {
 	state := &m.leaseLog
 	state.checkAt = clock.Never
 	warnAt := m.leaseExpiry.Add(leaseWarnDelay)
@@ -38,7 +38,7 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 	case m.HasLease(now):
 		if state.warned {
 			state.warned = false
-			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "lease renewed",
+			out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "lease renewed",
 				Attrs: []slog.Attr{slog.Duration("elapsed", now.Sub(state.expiredAt).Round(100*time.Millisecond))}})
 		}
 		if m.leaseExpiry != clock.Never { // the only voter's lease does not expire
@@ -59,7 +59,7 @@ func (m *Member) logLease(now clock.Instant, out *Out) {
 		if m.controller == metadata.NoNode {
 			controller = slog.String("controller", "none")
 		}
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "lease expired: the active controller responds slowly or not at all; reads need an extra round trip",
 			Attrs: []slog.Attr{controller, slog.Bool("fenced", m.fenced)}})
 	}
 }

@@ -10,11 +10,11 @@ import (
 )
 
 // takeLines empties out and returns its lines.
-func takeLines(out *Out) (lines []string) {
-	for _, l := range out.Lines {
+func takeLines(out *Output) (lines []string) {
+	for _, l := range out.LogEntries {
 		lines = append(lines, fmt.Sprint(l.Text, l.Attrs))
 	}
-	*out = Out{}
+	*out = Output{}
 	return lines
 }
 
@@ -22,7 +22,7 @@ func takeLines(out *Out) (lines []string) {
 func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 	const over = "lease expired: the active controller responds slowly or not at all; reads need an extra round trip"
 	m, beatCall := joinedMember(t)
-	var out Out
+	var out Output
 	m.HandleResponse(beatCall.Seq, beat(10), nil, 0, &out) // the lease is over at 450 ms
 	expect := func(what string, want ...string) {
 		t.Helper()
@@ -70,7 +70,7 @@ func TestLeaseExpiryAndRenewalAreLoggedOnce(t *testing.T) {
 // A broker that never had a lease does not warn either.
 func TestNoLeaseWarningDuringShutdown(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.Wake(10_000*ms, &out)
 	seq := out.Calls[0].Seq
 	if got := takeLines(&out); len(got) > 0 {

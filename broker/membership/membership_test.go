@@ -35,17 +35,17 @@ func image(t testing.TB, incarnation byte, epoch metadata.BrokerEpoch) metadata.
 }
 
 // one returns the only call of out, and empties it.
-func one(t testing.TB, out *Out) Call {
+func one(t testing.TB, out *Output) Call {
 	t.Helper()
 	if len(out.Calls) != 1 {
 		t.Fatalf("%d calls, want 1: %v", len(out.Calls), out.Calls)
 	}
 	call := out.Calls[0]
-	*out = Out{}
+	*out = Output{}
 	return call
 }
 
-func none(t testing.TB, out *Out) {
+func none(t testing.TB, out *Output) {
 	t.Helper()
 	if len(out.Calls) != 0 {
 		t.Fatalf("calls %v, want none", out.Calls)
@@ -61,15 +61,15 @@ func beat(index int64) *kmsg.BrokerHeartbeatResponse {
 
 // joinedMember is one that has just sent its first heartbeat, at 0.
 func joinedMember(t *testing.T) (*Member, Call) {
-	var out Out
+	var out Output
 	m := New(testConfig())
 	m.SetController(2, 0, &out)
 	none(t, &out)
-	m.Recovered([16]byte{9}, []wire.DamagedLog{{Topic: metadata.TopicID{7}, Index: 3}}, true, 0, &out)
+	m.Recovered([16]byte{9}, []wire.CorruptLog{{Topic: metadata.TopicID{7}, Index: 3}}, true, 0, &out)
 	call := one(t, &out)
 	req := call.Req.(*kmsg.BrokerRegistrationRequest)
-	damaged, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagDamaged)
-	if logs, ok := wire.DecodeDamaged(damaged); !ok || len(logs) != 1 || logs[0].Index != 3 {
+	damaged, _ := wire.GetTagBytes(&req.UnknownTags, wire.TagCorrupt)
+	if logs, ok := wire.DecodeCorrupt(damaged); !ok || len(logs) != 1 || logs[0].Index != 3 {
 		t.Errorf("damaged logs in the registration: %v", damaged)
 	}
 	if call.To != 2 || req.LogDirs[0] != [16]byte{9} {
@@ -85,7 +85,7 @@ func joinedMember(t *testing.T) (*Member, Call) {
 
 func TestALeaseIsCountedFromWhenTheHeartbeatWasSent(t *testing.T) {
 	m, first := joinedMember(t)
-	var out Out
+	var out Output
 	m.HandleResponse(first.Seq, beat(10), nil, 300*ms, &out)
 	if out.Lease == nil || *out.Lease != 450*ms {
 		t.Errorf("lease %v, want until 450 ms: 500 less a tenth, from 0", m.Lease())
@@ -95,7 +95,7 @@ func TestALeaseIsCountedFromWhenTheHeartbeatWasSent(t *testing.T) {
 func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
 	m, _ := joinedMember(t)
 	m.cfg.HeartbeatEvery = 2 * time.Second
-	var out Out
+	var out Output
 	m.Wake(100*ms, &out)
 	call := one(t, &out)
 	if interval, _ := wire.GetTag(&call.Req.(*kmsg.BrokerHeartbeatRequest).UnknownTags, wire.TagInterval); interval != 2000 {
@@ -108,7 +108,7 @@ func TestAFailedHeartbeatIsRetriedBeforeTheInterval(t *testing.T) {
 
 func TestLeaseWaitsForTheReadIndex(t *testing.T) {
 	m, first := joinedMember(t)
-	var out Out
+	var out Output
 	m.HandleResponse(first.Seq, beat(12), nil, ms, &out)
 	if out.Lease != nil {
 		t.Fatalf("a lease until %v with an image that may not know who leads", *out.Lease)
@@ -125,7 +125,7 @@ func TestLeaseWaitsForTheReadIndex(t *testing.T) {
 
 func TestNoLeaseOfAFencedBroker(t *testing.T) {
 	m, first := joinedMember(t)
-	var out Out
+	var out Output
 	resp := beat(10)
 	resp.IsFenced = true
 	m.HandleResponse(first.Seq, resp, nil, ms, &out)
@@ -136,7 +136,7 @@ func TestNoLeaseOfAFencedBroker(t *testing.T) {
 
 func TestResponsesOfAnEarlierControllerAreIgnored(t *testing.T) {
 	m, first := joinedMember(t)
-	var out Out
+	var out Output
 	m.SetController(3, 50*ms, &out)
 	second := one(t, &out)
 	if second.To != 3 {
@@ -151,10 +151,10 @@ func TestResponsesOfAnEarlierControllerAreIgnored(t *testing.T) {
 // Damaged logs are reported until a heartbeat succeeds, also to the next controller.
 func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 	m, first := joinedMember(t)
-	var out Out
+	var out Output
 	told := func(c Call) (indexes []int32) {
-		b, _ := wire.GetTagBytes(&c.Req.(*kmsg.BrokerHeartbeatRequest).UnknownTags, wire.TagDamaged)
-		logs, ok := wire.DecodeDamaged(b)
+		b, _ := wire.GetTagBytes(&c.Req.(*kmsg.BrokerHeartbeatRequest).UnknownTags, wire.TagCorrupt)
+		logs, ok := wire.DecodeCorrupt(b)
 		if !ok {
 			t.Fatalf("tag %v", b)
 		}
@@ -170,27 +170,27 @@ func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 		}
 	}
 	expect(first)
-	m.Damaged([]wire.DamagedLog{{Index: 4}}, 10*ms, &out)
+	m.Corrupt([]wire.CorruptLog{{Index: 4}}, 10*ms, &out)
 	second := one(t, &out) // at once
 	expect(second, 4)
-	m.Damaged([]wire.DamagedLog{{Index: 5}}, 20*ms, &out)
+	m.Corrupt([]wire.CorruptLog{{Index: 5}}, 20*ms, &out)
 	third := one(t, &out)
 	expect(third, 4, 5)
 	m.HandleResponse(first.Seq, beat(10), nil, 30*ms, &out) // of before
 	m.HandleResponse(second.Seq, beat(10), nil, 30*ms, &out)
-	out = Out{}
+	out = Output{}
 	m.SetController(3, 40*ms, &out)
 	fourth := one(t, &out)
 	expect(fourth, 5)
 	refused := kmsg.NewPtrBrokerHeartbeatResponse()
 	refused.ErrorCode = wire.Code(metadata.ErrNotController)
 	m.HandleResponse(fourth.Seq, refused, nil, 50*ms, &out)
-	out = Out{}
+	out = Output{}
 	m.Wake(140*ms, &out)
 	fifth := one(t, &out)
 	expect(fifth, 5)
 	m.HandleResponse(fifth.Seq, beat(10), nil, 150*ms, &out)
-	out = Out{}
+	out = Output{}
 	m.Wake(240*ms, &out)
 	expect(one(t, &out))
 }
@@ -198,17 +198,17 @@ func TestDamageIsReportedUntilAcknowledged(t *testing.T) {
 // A node that is the whole quorum has no other reason for a heartbeat.
 func TestSingleNodeReportsDamage(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.SetSoleVoter(true, 1*ms, &out)
 	m.Wake(100*ms, &out)
 	none(t, &out)
-	m.Damaged([]wire.DamagedLog{{Index: 4}}, 110*ms, &out)
+	m.Corrupt([]wire.CorruptLog{{Index: 4}}, 110*ms, &out)
 	one(t, &out)
 }
 
 func TestANodeReplacedByAnotherProcessStops(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.SetImage(image(t, 2, 6), 20, ms, &out)
 	if !errors.Is(out.Err, ErrReplaced) {
 		t.Errorf("err %v, want ErrReplaced", out.Err)
@@ -227,7 +227,7 @@ func TestLateRegistrationOfAPredecessorIsReplaced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var out Out
+		var out Output
 		m.SetImage(replaced, 20, ms, &out)
 		if stops := errors.Is(out.Err, ErrReplaced); stops != (b != &own) {
 			t.Fatalf("%v: err %v", b, out.Err)
@@ -238,7 +238,7 @@ func TestLateRegistrationOfAPredecessorIsReplaced(t *testing.T) {
 }
 
 func TestRegistrationIsTriedAgain(t *testing.T) {
-	var out Out
+	var out Output
 	m := New(testConfig())
 	m.Recovered([16]byte{}, nil, true, 0, &out)
 	m.SetController(2, 0, &out)
@@ -263,21 +263,21 @@ func TestRegistrationIsTriedAgain(t *testing.T) {
 			resp = r
 		}
 		m.HandleResponse(call.Seq, resp, c.err, m.NextWake()*0, &out)
-		if got := len(out.Lines) == 1; got != c.line {
-			t.Errorf("%s: lines %v", c.name, out.Lines)
+		if got := len(out.LogEntries) == 1; got != c.line {
+			t.Errorf("%s: lines %v", c.name, out.LogEntries)
 		}
 		if !errors.Is(out.Err, c.stop) {
 			t.Errorf("%s: err %v, want %v", c.name, out.Err, c.stop)
 		}
 		none(t, &out)
-		out = Out{}
+		out = Output{}
 		m.Wake(m.NextWake(), &out)
 	}
 }
 
 func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.Shutdown(10*ms, &out)
 	call := one(t, &out)
 	if !call.Req.(*kmsg.BrokerHeartbeatRequest).WantShutdown {
@@ -297,7 +297,7 @@ func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 	}
 
 	m, _ = joinedMember(t)
-	out = Out{}
+	out = Output{}
 	m.Shutdown(10*ms, &out)
 	m.Wake(5010*ms, &out)
 	if !out.Released {
@@ -308,7 +308,7 @@ func TestAControlledShutdownWaitsForTheControllerButNotForEver(t *testing.T) {
 // One node is restarted after the other: the second has to hand over, too.
 func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.SetController(metadata.NoNode, 5*ms, &out)
 	m.Shutdown(10*ms, &out)
 	m.SetController(3, 400*ms, &out)
@@ -321,7 +321,7 @@ func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 	}
 
 	m, _ = joinedMember(t)
-	out = Out{}
+	out = Output{}
 	m.Shutdown(10*ms, &out)
 	m.SetController(metadata.NoNode, 50*ms, &out)
 	m.Wake(1049*ms, &out)
@@ -336,7 +336,7 @@ func TestAControlledShutdownWaitsForAnElection(t *testing.T) {
 
 func TestALoneNodeSleeps(t *testing.T) {
 	m, _ := joinedMember(t)
-	var out Out
+	var out Output
 	m.SetSoleVoter(true, 0, &out)
 	m.Wake(1000*ms, &out)
 	none(t, &out)
@@ -351,7 +351,7 @@ func TestALoneNodeSleeps(t *testing.T) {
 }
 
 func TestALoneNodesLeaseHasNoEnd(t *testing.T) {
-	var out Out
+	var out Output
 	m := New(testConfig())
 	m.SetSoleVoter(true, 0, &out)
 	if out.Lease == nil || *out.Lease != clock.Never {
@@ -376,7 +376,7 @@ func TestLeaseProperty(t *testing.T) {
 			until clock.Instant
 		}
 		var promises []promise
-		var out Out
+		var out Output
 		for range rapid.IntRange(1, 60).Draw(rt, "steps") {
 			now += clock.Instant(rapid.Int64Range(0, int64(200*ms)).Draw(rt, "time"))
 			switch rapid.IntRange(0, 2).Draw(rt, "what") {
@@ -396,7 +396,7 @@ func TestLeaseProperty(t *testing.T) {
 			for _, c := range out.Calls {
 				sent[c.Seq] = now
 			}
-			out = Out{}
+			out = Output{}
 			for _, p := range promises {
 				if p.index <= applied {
 					best = max(best, p.until)
@@ -412,7 +412,7 @@ func TestLeaseProperty(t *testing.T) {
 // KAFKA-15586: after an unclean shutdown the registration omits the previous broker epoch.
 func TestPreviousEpochOnlyAfterACleanShutdown(t *testing.T) {
 	for _, clean := range []bool{true, false} {
-		var out Out
+		var out Output
 		m := New(testConfig())
 		image, _, err := metadata.Apply(metadata.Image{}, 3, []metadata.Record{
 			&metadata.RegisterBroker{Node: testConfig().Node, Epoch: 7, Incarnation: metadata.IncarnationID{99}},
@@ -434,7 +434,7 @@ func TestPreviousEpochOnlyAfterACleanShutdown(t *testing.T) {
 }
 
 func TestAReplacedRegistrationIsRepeated(t *testing.T) {
-	var out Out
+	var out Output
 	m := New(testConfig())
 	m.SetController(2, 0, &out)
 	m.Recovered([16]byte{9}, nil, false, 0, &out)

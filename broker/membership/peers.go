@@ -118,7 +118,7 @@ const (
 
 // RecordAnnouncement records that a node has announced an address, as host:port. It reports whether Heard has
 // changed, and returns a warning if two nodes seem to share the id.
-func (k *KnownPeers) RecordAnnouncement(node metadata.NodeID, address string, now clock.Instant) (changed bool, line *Line) {
+func (k *KnownPeers) RecordAnnouncement(node metadata.NodeID, address string, now clock.Instant) (changed bool, line *LogEntry) {
 	peer, ok := parsePeer(node, address)
 	if !ok || slices.Contains(k.Heard, peer) {
 		return false, nil
@@ -140,7 +140,7 @@ func (k *KnownPeers) RecordAnnouncement(node metadata.NodeID, address string, no
 // checkHoldDown reports whether a change of address must be ignored because it falls in the hold-down time.
 // The first such change of each hold-down time also returns a warning. A change that is accepted starts a
 // new hold-down time.
-func (k *KnownPeers) checkHoldDown(from, to wire.Peer, now clock.Instant) (held bool, line *Line) {
+func (k *KnownPeers) checkHoldDown(from, to wire.Peer, now clock.Instant) (held bool, line *LogEntry) {
 	i := slices.IndexFunc(k.changes, func(c addressChange) bool { return c.node == to.ID })
 	if i < 0 { // the node's first change of address
 		if len(k.changes) == maxAnnounced {
@@ -162,7 +162,7 @@ func (k *KnownPeers) checkHoldDown(from, to wire.Peer, now clock.Instant) (held 
 		return true, nil
 	default:
 		last.warned = true
-		return true, &Line{Level: slog.LevelWarn, Text: "duplicate node id; stop one of the nodes or give it another --node-id", Attrs: []slog.Attr{
+		return true, &LogEntry{Level: slog.LevelWarn, Text: "duplicate node id; stop one of the nodes or give it another --node-id", Attrs: []slog.Attr{
 			slog.Int("node", int(to.ID)), slog.String("address", from.String()), slog.String("other_address", to.String()),
 		}}
 	}

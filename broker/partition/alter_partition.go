@@ -68,7 +68,7 @@ func (a *ISRChanges) NewRequest(
 
 // HandleResponse passes the outcome of each proposal in request seq to the table. If there was no response, resp is
 // nil and err says why.
-func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartitionResponse, err error, at Moment, out *Out) {
+func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartitionResponse, err error, at EventTime, out *Output) {
 	type partitionKey struct {
 		topic metadata.TopicID
 		index int32
@@ -109,7 +109,7 @@ func (a *ISRChanges) HandleResponse(t *Table, seq uint64, resp *kmsg.AlterPartit
 
 // ControllerChanged abandons the pending requests after a controller change. The former controller
 // may have applied them.
-func (a *ISRChanges) ControllerChanged(t *Table, at Moment, out *Out) {
+func (a *ISRChanges) ControllerChanged(t *Table, at EventTime, out *Output) {
 	for _, seq := range slices.Sorted(maps.Keys(a.inFlight)) {
 		a.HandleResponse(t, seq, nil, wire.ErrPeerGone, at, out)
 	}

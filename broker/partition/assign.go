@@ -56,7 +56,7 @@ func (t *Table) SetImage(image metadata.Image) {
 
 // SetBrokers sets this broker's registration and the list of brokers, ascending by id.
 // It must be called before the first Assign and after every change.
-func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at Moment, out *Out) {
+func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, brokers []BrokerInfo, at EventTime, out *Output) {
 	reregistered := t.catalog.Node.Self == self && t.catalog.Node.Epoch != epoch
 	t.catalog.SetBrokers(self, epoch, brokers, at.Now)
 
@@ -82,7 +82,7 @@ func (t *Table) SetBrokers(self metadata.NodeID, epoch metadata.BrokerEpoch, bro
 // Assign makes the broker leader or follower of a partition, or keeps it without a
 // leader. recovered is the recovered log, or nil; only the first assignment uses it. A stale
 // assignment is ignored.
-func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment, out *Out) {
+func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at EventTime, out *Output) {
 	id := storage.LogID{Topic: a.Topic.ID, Partition: a.Partition.Index}
 	p := t.catalog.Partition(id)
 	if p == nil {
@@ -105,8 +105,8 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 		t.copies.assign(p, state)
 		t.throttles.assign(p, state)
 		t.repairer.Assigned(p, state, at.Now)
-		if p.Rare != nil {
-			p.Rare.RejectedAcksAll = false
+		if p.Cold != nil {
+			p.Cold.RejectedAcksAll = false
 		}
 	}
 	wasSalvaged := repair.IsSalvaged(p)
@@ -116,7 +116,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 
 	// Replicas that a reassignment is still adding do not count towards the cap on MinISR.
 	minISR := max(1, min(a.MinISR, len(state.Replicas)-len(state.Adding)))
-	var replicaOut replica.Out
+	var replicaOut replica.Output
 	p.Replica.Assigned(&replica.PartitionState{
 		Leader: state.Leader, LeaderEpoch: state.LeaderEpoch, Epoch: state.Epoch, Replicas: state.Replicas, ISR: state.ISR, ELR: state.ELR,
 		Adding: state.Adding, Removing: state.Removing, Quorum: state.Quorum, QuorumCommit: p.Topic.Config.QuorumCommit,
@@ -130,7 +130,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 	// The object store may have records that a salvage has given up, so its objects take precedence.
 	prefersObjects := wasSalvaged && p.HasObjects()
 	if prefersObjects {
-		p.Rare.Hold = local.LeaderHold{Epoch: state.LeaderEpoch, Decided: true}
+		p.Cold.Hold = local.LeaderHold{Epoch: state.LeaderEpoch, Decided: true}
 	}
 	t.leaderResets.check(p, before, &replicaOut, at, out)
 	if prefersObjects {
@@ -142,7 +142,7 @@ func (t *Table) Assign(a Assignment, recovered *storage.RecoveredLog, at Moment,
 }
 
 // openPartition creates the state of a newly assigned partition.
-func (t *Table) openPartition(info Topic, id storage.LogID, dir job.Dir, recovered *storage.RecoveredLog, at Moment, out *Out) *local.Partition {
+func (t *Table) openPartition(info Topic, id storage.LogID, dir job.Dir, recovered *storage.RecoveredLog, at EventTime, out *Output) *local.Partition {
 	tp := t.catalog.TopicsByID[info.ID]
 	if tp == nil {
 		tp = &local.Topic{ID: info.ID, Name: info.Name, Config: info.Config}
@@ -169,7 +169,7 @@ func (t *Table) openPartition(info Topic, id storage.LogID, dir job.Dir, recover
 }
 
 // Configure applies a topic's new configuration. SetImage must come first.
-func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out *Out) {
+func (t *Table) Configure(name string, cfg metadata.TopicConfig, at EventTime, out *Output) {
 	tp := t.catalog.Topics[name]
 	if tp == nil {
 		return
@@ -192,7 +192,7 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 		// that to the next Assign, so that the minimum is not applied to an outdated ISR.
 		if state, ok := t.catalog.Image.Partition(tp.ID, p.Index); ok && state.Epoch <= p.Replica.PartitionEpoch() {
 			before := observeState(p)
-			var replicaOut replica.Out
+			var replicaOut replica.Output
 			p.Replica.SetMinISR(max(1, t.catalog.Image.EffectiveMinISR(state)), t.catalog.NodeFor(p), at.Now, &replicaOut)
 			p.Replica.SetQuorumCommit(tp.Config.QuorumCommit, t.catalog.NodeFor(p), at.Now, &replicaOut)
 			t.applyReplicaOutput(p, before, &replicaOut, at, out)
@@ -203,7 +203,7 @@ func (t *Table) Configure(name string, cfg metadata.TopicConfig, at Moment, out 
 // Drop closes a partition and fails its pending requests with err. If remove is set,
 // its log is deleted. Otherwise the log stays, and this process must not assign the
 // partition to the same directory again.
-func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *Out) {
+func (t *Table) Drop(id storage.LogID, remove bool, err error, at EventTime, out *Output) {
 	p := t.catalog.Partition(id)
 	if p == nil {
 		return
@@ -230,7 +230,7 @@ func (t *Table) Drop(id storage.LogID, remove bool, err error, at Moment, out *O
 	if outstandingJobs > 0 {
 		t.catalog.DirOf(p).StaleResults[id] += outstandingJobs
 	}
-	var replicaOut replica.Out
+	var replicaOut replica.Output
 	p.Replica.Resign(err, &replicaOut)
 	t.writer.acknowledge(replicaOut.Done, out)
 	t.isr.schedule(p)

@@ -72,13 +72,13 @@ func (j batchJob) queue() int {
 	return hugeChecks
 }
 
-func (q *batchJobs) add(j batchJob, out *Out) {
+func (q *batchJobs) add(j batchJob, out *Output) {
 	q.waiting[j.queue()] = append(q.waiting[j.queue()], j)
 	q.startWaiting(out)
 }
 
 // addFirst is add for a check that must not wait behind the others.
-func (q *batchJobs) addFirst(j batchJob, out *Out) {
+func (q *batchJobs) addFirst(j batchJob, out *Output) {
 	q.waiting[j.queue()] = slices.Insert(q.waiting[j.queue()], 0, j)
 	q.startWaiting(out)
 }
@@ -105,7 +105,7 @@ func (q *batchJobs) count(j batchJob, delta int) {
 }
 
 // startWaiting submits the waiting jobs that fit.
-func (q *batchJobs) startWaiting(out *Out) {
+func (q *batchJobs) startWaiting(out *Output) {
 	for len(q.running) < maxBatchJobs {
 		next := -1
 		for i, queue := range q.waiting {
@@ -130,7 +130,7 @@ func (q *batchJobs) startWaiting(out *Out) {
 	}
 }
 
-func (q *batchJobs) jobDone(res job.Result, at Moment, out *Out) {
+func (q *batchJobs) jobDone(res job.Result, at EventTime, out *Output) {
 	ticket := local.TicketOf(res.Job)
 	j, ok := q.running[ticket]
 	assert.That(ok, "partition: batch job completed twice")
@@ -147,7 +147,7 @@ func (q *batchJobs) shrink(r *reservation, bytes int64) {
 }
 
 // release ends one use of a reservation.
-func (q *batchJobs) release(r *reservation, out *Out) {
+func (q *batchJobs) release(r *reservation, out *Output) {
 	r.users--
 	if r.users == 0 {
 		q.shrink(r, 0)
@@ -156,7 +156,7 @@ func (q *batchJobs) release(r *reservation, out *Out) {
 }
 
 // cancel completes with err the waiting jobs of the selected requests.
-func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at Moment, out *Out) {
+func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at EventTime, out *Output) {
 	var cancelled []batchJob
 	for i := range q.waiting {
 		q.waiting[i] = slices.DeleteFunc(q.waiting[i], func(j batchJob) bool {
@@ -177,6 +177,6 @@ func (q *batchJobs) cancel(selected func(*pendingProduce) bool, err error, at Mo
 }
 
 // drain rejects the batches that wait for a job, since the store is about to close.
-func (q *batchJobs) drain(at Moment, out *Out) {
+func (q *batchJobs) drain(at EventTime, out *Output) {
 	q.cancel(func(*pendingProduce) bool { return true }, errStopping, at, out)
 }

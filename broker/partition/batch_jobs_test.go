@@ -44,14 +44,14 @@ func TestRecompressedBatchesAreBounded(t *testing.T) {
 
 func TestLargeChecksLeaveRoomForSmallOnes(t *testing.T) {
 	q := batchJobs{running: map[job.Ticket]batchJob{}}
-	var out Out
+	var out Output
 	const huge, large, small = minHugeBatchBytes, maxSmallBatchBytes + 1, maxSmallBatchBytes
 	for i, size := range []int{huge, huge, large, large, large, small, small} {
 		ticket := job.Ticket(i)
-		q.add(batchJob{job: job.CheckSchemas{Ticket: ticket}, payloadBytes: size, done: func(job.Result, Moment, *Out) {}}, &out)
+		q.add(batchJob{job: job.CheckSchemas{Ticket: ticket}, payloadBytes: size, done: func(job.Result, EventTime, *Output) {}}, &out)
 	}
 	for _, ticket := range []job.Ticket{5, 2, 0, 6, 3} {
-		q.jobDone(job.Result{Job: job.CheckSchemas{Ticket: ticket}}, Moment{}, &out)
+		q.jobDone(job.Result{Job: job.CheckSchemas{Ticket: ticket}}, EventTime{}, &out)
 	}
 	var started []job.Ticket
 	for _, j := range out.Jobs {

@@ -69,7 +69,7 @@ func (c *candidacies) onAssign(p *local.Partition, next *metadata.Partition, now
 
 // report drops the candidacies that have ended and reports the logs of the others, except those that are
 // offline or have writes in flight.
-func (c *candidacies) report(at Moment, out *Out) {
+func (c *candidacies) report(at EventTime, out *Output) {
 	c.pending = slices.DeleteFunc(c.pending, func(cand candidacy) bool {
 		return !cand.partition.IsOpen() || cand.partition.Replica.Epoch() != cand.state.LeaderEpoch
 	})

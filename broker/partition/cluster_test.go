@@ -31,7 +31,7 @@ type cluster struct {
 	t       *testing.T
 	nodes   map[metadata.NodeID]*member
 	brokers []BrokerInfo
-	at      Moment
+	at      EventTime
 	callers map[wire.Caller]call
 	seq     uint64
 	redials uint64 // how often the client has reconnected
@@ -71,7 +71,7 @@ var (
 )
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, nodes: map[metadata.NodeID]*member{}, at: Moment{Wall: 1_000_000}, callers: map[wire.Caller]call{}}
+	c := &cluster{t: t, nodes: map[metadata.NodeID]*member{}, at: EventTime{Wall: 1_000_000}, callers: map[wire.Caller]call{}}
 	for id := range metadata.NodeID(3) {
 		n := &member{id: id + 1, epoch: metadata.BrokerEpoch(id + 11), disk: simdisk.New()}
 		c.nodes[n.id] = n
@@ -102,21 +102,21 @@ func (c *cluster) start(n *member) {
 	n.fetcher = fetcher.New(fc)
 	n.fetcher.SetBrokerEpoch(n.epoch)
 	n.queue, n.flights, n.progress, n.proposals = nil, nil, nil, nil
-	var out Out
+	var out Output
 	n.table.SetBrokers(n.id, n.epoch, c.brokers, c.at, &out)
 	n.table.Lease(clock.Never, c.at, &out)
 	c.act(n, &out)
 }
 
 // act prints what a node decided, and keeps it for later.
-func (c *cluster) act(n *member, out *Out) {
+func (c *cluster) act(n *member, out *Output) {
 	say := func(format string, args ...any) { fmt.Fprintf(&c.sb, "%d: %s\n", n.id, fmt.Sprintf(format, args...)) }
 	n.wantsCheckpoint = n.wantsCheckpoint || out.Checkpoint
 	for _, j := range out.Jobs {
 		say("job %v", j)
 		n.queue = append(n.queue, j)
 	}
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		say("line: %s", l.Text)
 	}
 	for _, p := range out.AlterISR {
@@ -145,7 +145,7 @@ func (c *cluster) act(n *member, out *Out) {
 		say("repair message to %d, from offset %d", r.To, r.Req.From)
 		n.repairs = append(n.repairs, r)
 	}
-	for _, d := range out.Damaged {
+	for _, d := range out.Corrupt {
 		say("damaged: partition %d, of epoch %d", d.Index, d.Epoch)
 	}
 	for _, r := range out.Replies {
@@ -155,7 +155,7 @@ func (c *cluster) act(n *member, out *Out) {
 
 // deliver carries a message that has no response to another node.
 func (c *cluster) deliver(from *member, to metadata.NodeID, req kmsg.Request) {
-	var out Out
+	var out Output
 	c.nodes[to].table.Handle(wire.Caller{}, &wire.Request{Body: req, Peer: from.id}, c.at, &out)
 	c.act(c.nodes[to], &out)
 }
@@ -185,7 +185,7 @@ func (c *cluster) reply(n *member, r Reply) {
 	}
 	fmt.Fprintf(&c.sb, "%d answers %d:%s\n", n.id, from.from, fetchedText(f))
 	to := c.nodes[from.from]
-	var fo fetcher.Out
+	var fo fetcher.Output
 	to.fetcher.HandleResponse(n.id, from.seq, f, nil, c.at.Now, &fo)
 	c.fetched(to, &fo)
 }
@@ -227,12 +227,12 @@ func fetchedText(f *wire.Fetched) string {
 }
 
 // fetched takes what a fetcher has to its node.
-func (c *cluster) fetched(n *member, fo *fetcher.Out) {
+func (c *cluster) fetched(n *member, fo *fetcher.Output) {
 	for _, call := range fo.Calls {
 		c.send(n, call)
 	}
 	for _, r := range fo.Received {
-		var out Out
+		var out Output
 		n.table.Received(r.From, r.LeaderEpoch, &r.FetchedPartition, c.at, &out)
 		c.act(n, &out)
 	}
@@ -243,7 +243,7 @@ func (c *cluster) send(n *member, k fetcher.Call) {
 	caller := wire.Caller{Conn: uint64(n.id), Seq: k.Seq}
 	c.callers[caller] = call{n.id, k.Seq, k.Req}
 	leader := c.nodes[k.To]
-	var out Out
+	var out Output
 	leader.table.Fetch(caller, &wire.Request{Body: k.Req, Peer: n.id}, c.at, &out)
 	c.act(leader, &out)
 }
@@ -316,7 +316,7 @@ func (c *cluster) ids(d *datadriven.TestData, name, def string) (ids []metadata.
 
 func (c *cluster) command(d *datadriven.TestData) {
 	n := c.nodes[metadata.NodeID(c.num(d, "node", 1))]
-	var out Out
+	var out Output
 	switch d.Cmd {
 	case "assign":
 		c.assign(d)
@@ -346,7 +346,7 @@ func (c *cluster) command(d *datadriven.TestData) {
 		f.SyncSegments()
 		c.done(n, f.Finish())
 	case "fetch":
-		var fo fetcher.Out
+		var fo fetcher.Output
 		n.fetcher.Wake(c.at.Now, &fo)
 		c.fetched(n, &fo)
 	case "progress":
@@ -415,14 +415,14 @@ func (c *cluster) command(d *datadriven.TestData) {
 }
 
 // life is the commands about processes, disks and time.
-func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
+func (c *cluster) life(n *member, d *datadriven.TestData, out *Output) {
 	switch d.Cmd {
 	case "pass":
 		ms := c.num(d, "ms", 0)
 		c.at.Now += clock.Instant(time.Duration(ms) * time.Millisecond)
 		c.at.Wall += record.Timestamp(ms)
 		for _, id := range []metadata.NodeID{1, 2, 3} {
-			var out Out
+			var out Output
 			m := c.nodes[id]
 			m.table.Wake(c.at, &out)
 			c.act(m, &out)
@@ -449,7 +449,7 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 			c.t.Fatal(err)
 		}
 	case "spoil": // as a read that met damage would
-		n.table.repairer.TakeOfflineForRecopy(n.table.catalog.Partition(clusterLog), &storage.DamageError{File: "f", What: "rot"}, c.at, out)
+		n.table.repairer.TakeOfflineForRecopy(n.table.catalog.Partition(clusterLog), &storage.CorruptionError{File: "f", What: "rot"}, c.at, out)
 	case "checkpoint":
 		snapshots := n.table.Snapshots()
 		fmt.Fprintf(&c.sb, "%d: checkpoint of %d logs\n", n.id, len(snapshots))
@@ -469,7 +469,7 @@ func (c *cluster) life(n *member, d *datadriven.TestData, out *Out) {
 	case "status":
 		for _, s := range n.table.Status() {
 			fmt.Fprintf(&c.sb, "log [%d,%d) on disk %d hw=%d epochs=%v leads=%t settled=%t in-sync=%t damage=%v producers=%d\n",
-				s.LogStart, s.LogEnd, s.OnDisk, s.HighWatermark, s.Epochs, s.Leads, s.Settled, s.InSync, s.Damage, s.Producers)
+				s.LogStart, s.LogEnd, s.OnDisk, s.HighWatermark, s.Epochs, s.Leads, s.Settled, s.InSync, s.Corruption, s.Producers)
 		}
 	default:
 		c.t.Fatalf("unknown command %s", d.Cmd)
@@ -498,7 +498,7 @@ func (c *cluster) assign(d *datadriven.TestData) {
 		if d.HasArg("image") {
 			c.setImage(n, *p)
 		}
-		var out Out
+		var out Output
 		n.table.Assign(Assignment{Topic: clusterTopic, Partition: p, MinISR: int(c.num(d, "min", 2))}, n.rec, c.at, &out)
 		c.act(n, &out)
 	}
@@ -514,14 +514,14 @@ func (c *cluster) broker(d *datadriven.TestData) {
 	c.nodes[b.Node].epoch = b.Epoch
 	c.nodes[b.Node].fetcher.SetBrokerEpoch(b.Epoch)
 	for _, id := range []metadata.NodeID{1, 2, 3} {
-		var out Out
+		var out Output
 		n := c.nodes[id]
 		n.table.SetBrokers(id, n.epoch, slices.Clone(c.brokers), c.at, &out)
 		c.act(n, &out)
 	}
 }
 
-func (c *cluster) produce(n *member, acks int16, b record.Batch, out *Out) {
+func (c *cluster) produce(n *member, acks int16, b record.Batch, out *Output) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.Acks, req.TimeoutMillis = 10, acks, 1000
 	rt := kmsg.NewProduceRequestTopic()
@@ -532,7 +532,7 @@ func (c *cluster) produce(n *member, acks int16, b record.Batch, out *Out) {
 	n.table.Produce(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer, Produce: []wire.ProduceEntry{{Batch: b, Facts: facts, Err: err}}}, c.at, out)
 }
 
-// run does the first jobs of a node, as one run of a lane.
+// run does the first jobs of a node, as one run of a queue.
 func (c *cluster) run(n *member, count int) {
 	count = min(count, len(n.queue))
 	jobs := n.queue[:count:count]
@@ -547,7 +547,7 @@ func (c *cluster) done(n *member, results []job.Result) {
 			fmt.Fprintf(&c.sb, "%d: ends: %v\n", n.id, res.Err)
 			return
 		}
-		var out Out
+		var out Output
 		n.table.Done(res, c.at, &out)
 		c.act(n, &out)
 	}
@@ -565,7 +565,7 @@ func (c *cluster) write(n *member, count int) {
 	}
 	n.queue = n.queue[count:]
 	n.flights = append(n.flights, f)
-	c.done(n, f.Early())
+	c.done(n, f.UnsyncedResults())
 }
 
 // sayProgress takes what a node has to say of its disk to the leaders, or loses it.
@@ -576,7 +576,7 @@ func (c *cluster) sayProgress(n *member, d *datadriven.TestData) {
 		if d.HasArg("lost") {
 			continue
 		}
-		var out Out
+		var out Output
 		leader := c.nodes[r.To]
 		leader.table.Progress(n.id, r.Req, c.at, &out)
 		c.act(leader, &out)
@@ -584,7 +584,7 @@ func (c *cluster) sayProgress(n *member, d *datadriven.TestData) {
 }
 
 // decide handles a node's first proposal.
-func (c *cluster) decide(n *member, d *datadriven.TestData, out *Out) {
+func (c *cluster) decide(n *member, d *datadriven.TestData, out *Output) {
 	if len(n.proposals) == 0 {
 		fmt.Fprintf(&c.sb, "nothing was proposed\n")
 		return

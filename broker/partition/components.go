@@ -110,11 +110,11 @@ func (t *Table) components(resolver *schemacheck.Resolver) []local.Component {
 }
 
 // expiring describes a component whose requests wait until a deadline. Draining times them all out.
-func expiring(next func() clock.Instant, expire func(due clock.Instant, at Moment, out *Out)) local.Component {
+func expiring(next func() clock.Instant, expire func(due clock.Instant, at EventTime, out *Output)) local.Component {
 	const lastDeadline = clock.Never - 1
 	return local.Component{
 		NextWake: next,
-		Wake:     func(at Moment, out *Out) { expire(at.Now, at, out) },
-		Drain:    func(at Moment, out *Out) { expire(lastDeadline, at, out) },
+		Wake:     func(at EventTime, out *Output) { expire(at.Now, at, out) },
+		Drain:    func(at EventTime, out *Output) { expire(lastDeadline, at, out) },
 	}
 }

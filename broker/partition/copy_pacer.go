@@ -43,8 +43,8 @@ type copyPacer struct {
 // assign starts the copies of a partition afresh, after a change of its state. An under-replicated partition gets
 // none, so its new replicas copy at full speed.
 func (cp *copyPacer) assign(p *local.Partition, state *metadata.Partition) {
-	if p.Rare != nil {
-		p.Rare.Copies = nil
+	if p.Cold != nil {
+		p.Cold.Copies = nil
 	}
 	if len(state.Adding) == 0 || len(state.ISR) < len(state.Replicas)-len(state.Adding) {
 		return
@@ -52,8 +52,8 @@ func (cp *copyPacer) assign(p *local.Partition, state *metadata.Partition) {
 	self := cp.Node.Self
 	for _, node := range state.Adding {
 		if (node == self || state.Leader == self) && !slices.Contains(state.ISR, node) {
-			rare := p.EnsureRare()
-			rare.Copies = append(rare.Copies, &local.ReplicaCopy{Partition: p, Follower: node})
+			cold := p.EnsureCold()
+			cold.Copies = append(cold.Copies, &local.ReplicaCopy{Partition: p, Follower: node})
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (cp *copyPacer) transferred(p *local.Partition, follower metadata.NodeID, o
 
 // observeProgress ends the timing of the responses that their followers have synced.
 func (cp *copyPacer) observeProgress(p *local.Partition, now clock.Instant) {
-	if p.Rare == nil || len(p.Rare.Copies) == 0 {
+	if p.Cold == nil || len(p.Cold.Copies) == 0 {
 		return
 	}
 	synced := func(follower metadata.NodeID, durable record.Offset) {
@@ -143,7 +143,7 @@ func (cp *copyPacer) nextWake() clock.Instant {
 }
 
 // wake gives out the turns that are due.
-func (cp *copyPacer) wake(at Moment, out *Out) {
+func (cp *copyPacer) wake(at EventTime, out *Output) {
 	for len(cp.queue) > 0 && at.Now >= cp.nextTurn {
 		c := cp.queue[0]
 		cp.queue[0] = nil

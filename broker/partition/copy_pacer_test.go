@@ -34,14 +34,14 @@ func (rc reassignmentCase) copyTime(t *testing.T) time.Duration {
 	assign := func(state metadata.Partition, nodes ...*member) {
 		state.Topic, state.Leader = topic.ID, leader.id
 		for _, n := range nodes {
-			var out Out
+			var out Output
 			n.table.Assign(Assignment{Topic: topic, Partition: &state, MinISR: 1}, nil, c.at, &out)
 			c.act(n, &out)
 		}
 	}
 	assign(metadata.Partition{Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}}, leader)
 	for range responses {
-		var out Out
+		var out Output
 		c.produce(leader, 1, record.NewBuilder().Append(1, nil, make([]byte, 600<<10)).Build(record.Options{}), &out)
 		c.act(leader, &out)
 		c.run(leader, len(leader.queue))
@@ -73,18 +73,18 @@ func (rc reassignmentCase) copyTime(t *testing.T) time.Duration {
 		for _, n := range []*member{leader, added} {
 			c.run(n, len(n.queue))
 			if c.at.Now >= n.table.NextWake() {
-				var out Out
+				var out Output
 				n.table.Wake(c.at, &out)
 				c.act(n, &out)
 			}
 		}
 		for _, report := range GroupProgress(added.id, added.epoch, added.progress) {
-			var out Out
+			var out Output
 			leader.table.Progress(added.id, report.Req, c.at, &out)
 			c.act(leader, &out)
 		}
 		added.progress = nil
-		var out fetcher.Out
+		var out fetcher.Output
 		added.fetcher.Wake(c.at.Now, &out)
 		c.fetched(added, &out)
 	}
@@ -128,12 +128,12 @@ func TestSlowCommitsSlowBackgroundWork(t *testing.T) {
 	c := newCluster(t)
 	leader, only := c.nodes[1], []metadata.NodeID{1}
 	state := metadata.Partition{Topic: clusterTopic.ID, Leader: leader.id, Replicas: only, ISR: only}
-	var out Out
+	var out Output
 	leader.table.Assign(Assignment{Topic: clusterTopic, Partition: &state, MinISR: 1}, nil, c.at, &out)
 	c.act(leader, &out)
 	periodAfter := func(latency time.Duration) (period time.Duration) {
 		for range 6 {
-			var out Out
+			var out Output
 			c.at.Now = c.at.Now.Add(100 * time.Millisecond)
 			c.produce(leader, 1, record.NewBuilder().Append(1, nil, nil).Build(record.Options{}), &out)
 			c.act(leader, &out)

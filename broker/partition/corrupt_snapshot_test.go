@@ -58,8 +58,8 @@ func TestSalvagedLogKnowsTheProducersSinceItsLastSnapshot(t *testing.T) {
 			s.loseLargeBatch()
 
 			rec := s.start()
-			if rec.Damage == nil || rec.Incomplete {
-				t.Fatalf("damage %v, incomplete %t", rec.Damage, rec.Incomplete)
+			if rec.Corruption == nil || rec.Incomplete {
+				t.Fatalf("damage %v, incomplete %t", rec.Corruption, rec.Incomplete)
 			}
 			markChanged(s, rec)
 			if len(s.table.catalog.Dirs[0].Changed) == 0 {

@@ -68,7 +68,7 @@ type deletionPartition struct {
 }
 
 // DeleteRecords handles a DeleteRecords request.
-func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	body := req.Body.(*kmsg.DeleteRecordsRequest)
 	var partitions []*local.Partition // whose result depends on the high watermark being current
 	for _, reqTopic := range body.Topics {
@@ -80,13 +80,13 @@ func (t *Table) DeleteRecords(c wire.Caller, req *wire.Request, at Moment, out *
 		}
 	}
 	arrived := at.Now
-	t.confirmer.await(partitions, at, out, func(at Moment, out *Out) {
+	t.confirmer.await(partitions, at, out, func(at EventTime, out *Output) {
 		t.deletions.handle(c, body, arrived, at, out)
 	})
 }
 
 // handle starts the deletions and responds if nothing has to wait.
-func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at Moment, out *Out) {
+func (dm *deletionManager) handle(c wire.Caller, body *kmsg.DeleteRecordsRequest, arrived clock.Instant, at EventTime, out *Output) {
 	req := &pendingDeletion{caller: c, resp: kmsg.NewPtrDeleteRecordsResponse(), arrived: arrived}
 	req.resp.SetVersion(body.Version)
 	timeout := time.Duration(max(body.TimeoutMillis, 0)) * time.Millisecond
@@ -182,7 +182,7 @@ func (dm *deletionManager) lowWatermark(p *local.Partition) record.Offset {
 			return start
 		}
 		start := settled(f.LogStart, f.Durable)
-		p.Watch.Followers(func(node metadata.NodeID, params *session.Ask) {
+		p.Watch.Followers(func(node metadata.NodeID, params *session.FetchParams) {
 			if node == f.Node && params.LeaderEpoch == p.Replica.Epoch() {
 				start = max(start, settled(params.LogStart, params.Offset))
 			}
@@ -194,7 +194,7 @@ func (dm *deletionManager) lowWatermark(p *local.Partition) record.Offset {
 
 // wake completes the requests that are done. It also lets the follower replicas whose disk was full try
 // again to adopt their leader's log start offset.
-func (dm *deletionManager) wake(at Moment, out *Out) {
+func (dm *deletionManager) wake(at EventTime, out *Output) {
 	if at.Now >= dm.retryAt {
 		full := dm.diskFull
 		dm.diskFull = nil
@@ -213,7 +213,7 @@ func (dm *deletionManager) wake(at Moment, out *Out) {
 
 // tryComplete fills in the results that are known, and responds if that is all of them. It reports whether it
 // has responded.
-func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out) bool {
+func (dm *deletionManager) tryComplete(req *pendingDeletion, at EventTime, out *Output) bool {
 	req.pending = slices.DeleteFunc(req.pending, func(pending deletionPartition) bool {
 		return dm.tryCompletePartition(req, pending, at, out)
 	})
@@ -225,7 +225,7 @@ func (dm *deletionManager) tryComplete(req *pendingDeletion, at Moment, out *Out
 }
 
 // tryCompletePartition fills in a partition's result if it is known, and reports whether it is.
-func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending deletionPartition, at Moment, out *Out) bool {
+func (dm *deletionManager) tryCompletePartition(req *pendingDeletion, pending deletionPartition, at EventTime, out *Output) bool {
 	entry := &req.resp.Topics[pending.topicIndex].Partitions[pending.partitionIndex]
 	err := pending.err
 	if !pending.partition.IsOpen() || !pending.partition.Replica.IsActiveLeader() {

@@ -13,19 +13,19 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-func deleteBelow(s *story, offset int64, topics ...string) Out {
+func deleteBelow(s *story, offset int64, topics ...string) Output {
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.Version, req.TimeoutMillis = 2, 1000
 	for _, name := range topics {
 		req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: name,
 			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}})
 	}
-	var out Out
+	var out Output
 	s.table.DeleteRecords(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 	return out
 }
 
-func deleted(t *testing.T, out *Out) string {
+func deleted(t *testing.T, out *Output) string {
 	got := ""
 	for _, topic := range reply(t, out, kmsg.NewPtrDeleteRecordsResponse()).Topics {
 		for _, p := range topic.Partitions {
@@ -63,12 +63,12 @@ func TestRecordsThatTheDiskDoesNotDelete(t *testing.T) {
 	if third := deleteBelow(s, 3, "t"); len(third.Jobs) != 0 {
 		t.Fatalf("%+v", third)
 	}
-	var out Out
+	var out Output
 	s.table.Done(job.Result{Job: first.Jobs[0], Err: storage.ErrNoSpace}, s.at, &out)
 	if got := deleted(t, &out); got != "t:56/-1 " {
 		t.Error(got)
 	}
-	out = Out{}
+	out = Output{}
 	for _, res := range job.Run(s.jobs, second.Jobs) {
 		s.table.Done(res, s.at, &out)
 	}

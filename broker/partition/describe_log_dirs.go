@@ -34,7 +34,7 @@ type LogDir struct {
 
 // DescribeLogDirs handles a DescribeLogDirs request. first describes the node's first directory;
 // its Cordoned applies to all.
-func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, out *Out) {
+func (t *Table) DescribeLogDirs(c wire.Caller, req *wire.Request, first LogDir, out *Output) {
 	body := req.Body.(*kmsg.DescribeLogDirsRequest)
 	dirs := make([]kmsg.DescribeLogDirsResponseDir, len(t.catalog.Dirs))
 	for i, d := range t.catalog.Dirs {

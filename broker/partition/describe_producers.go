@@ -25,7 +25,7 @@ import (
 var errDuplicatePartition = fmt.Errorf("%w: the partition occurs more than once in the request", metadata.ErrInvalidRequest)
 
 // DescribeProducers handles a DescribeProducers request.
-func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (t *Table) DescribeProducers(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	body := req.Body.(*kmsg.DescribeProducersRequest)
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	resp.SetVersion(body.Version)
@@ -60,7 +60,7 @@ type producerListing struct {
 	*local.Catalog
 	caller  wire.Caller
 	resp    *kmsg.DescribeProducersResponse
-	askedAt Moment
+	askedAt EventTime
 	pending []listedPartition
 }
 
@@ -71,7 +71,7 @@ type listedPartition struct {
 
 type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
-func (l *producerListing) proceed(at Moment, out *Out) {
+func (l *producerListing) proceed(at EventTime, out *Output) {
 	for ; len(l.pending) > 0; l.pending = l.pending[1:] {
 		p := l.pending[0]
 		list := &l.resp.Topics[p.topicIndex].Partitions[p.partitionIndex].ActiveProducers
@@ -97,7 +97,7 @@ func (l *producerListing) proceed(at Moment, out *Out) {
 
 // describeProducer takes the time of the last write from the monotonic clock, or from the snapshot (LastWrite) if the
 // producer has not written since the restart.
-func describeProducer(producers *producer.State, a producer.Active, at Moment) activeProducer {
+func describeProducer(producers *producer.State, a producer.Active, at EventTime) activeProducer {
 	status := producers.Status(a.ID)
 	r := activeProducer{
 		ProducerID: int64(a.ID), ProducerEpoch: int32(a.Epoch), LastSequence: int32(a.LastSequence),

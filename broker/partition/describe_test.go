@@ -19,7 +19,7 @@ func by(id record.ProducerID, epoch record.ProducerEpoch, first record.Sequence)
 }
 
 // reply is what a client reads of the only reply in out.
-func reply[R kmsg.Response](t *testing.T, out *Out, empty R) R {
+func reply[R kmsg.Response](t *testing.T, out *Output, empty R) R {
 	t.Helper()
 	if len(out.Replies) != 1 {
 		t.Fatalf("%d replies", len(out.Replies))
@@ -50,7 +50,7 @@ func TestDescribeProducers(t *testing.T) {
 	req.Topics = []kmsg.DescribeProducersRequestTopic{
 		{Topic: "t", Partitions: []int32{0, 0, 1}}, {Topic: "u", Partitions: []int32{0}}, {Topic: "b@d", Partitions: []int32{0}},
 	}
-	var out Out
+	var out Output
 	s.table.DescribeProducers(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 	got := ""
 	for _, topic := range reply(t, &out, kmsg.NewPtrDescribeProducersResponse()).Topics {
@@ -87,7 +87,7 @@ func TestDescribeLogDirs(t *testing.T) {
 		} {
 			req := kmsg.NewPtrDescribeLogDirsRequest()
 			req.Version, req.Topics = version, c.topics
-			var out Out
+			var out Output
 			s.table.DescribeLogDirs(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, LogDir{Path: "/data", Total: 1000, Usable: 400}, &out)
 			resp := reply(t, &out, kmsg.NewPtrDescribeLogDirsResponse())
 			got := ""
@@ -113,7 +113,7 @@ func TestFollowerDescribesProducers(t *testing.T) {
 		t.Fatal("the follower did not catch up")
 	}
 	req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0}}}}
-	var out Out
+	var out Output
 	l.follower.table.DescribeProducers(wire.Caller{}, &wire.Request{Body: req, Peer: wire.NoPeer}, l.at, &out)
 	got := reply(t, &out, kmsg.NewPtrDescribeProducersResponse()).Topics[0].Partitions[0]
 	if len(got.ActiveProducers) != 1 || got.ActiveProducers[0].ProducerID != 7 {

@@ -35,7 +35,7 @@ func (t *Table) Misplaced(id storage.LogID) bool {
 func (t *Table) IsOpen(id storage.LogID) bool { return t.catalog.Partition(id) != nil }
 
 // CloseDir closes the partitions in a directory that has failed, and returns them.
-func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.LogID) {
+func (t *Table) CloseDir(index job.Dir, at EventTime, out *Output) (closed []storage.LogID) {
 	d := t.catalog.Dirs[index]
 	t.mover.DirFailed(d, out)
 	err := fmt.Errorf("%w: its data directory on this broker has failed", replica.ErrNotLeader)
@@ -54,13 +54,13 @@ func (t *Table) CloseDir(index job.Dir, at Moment, out *Out) (closed []storage.L
 
 // Move queues a move of a replica to a directory, in place of any earlier one. A move to the present
 // directory only cancels the earlier ones.
-func (t *Table) Move(id storage.LogID, to job.Dir, at Moment, out *Out) error {
+func (t *Table) Move(id storage.LogID, to job.Dir, at EventTime, out *Output) error {
 	return t.mover.Move(id, to, at, out)
 }
 
 // CompleteMove ends the current move if the image has its assignment. It must be called after
 // SetImage, before any partition is assigned.
-func (t *Table) CompleteMove(out *Out) { t.mover.Complete(out) }
+func (t *Table) CompleteMove(out *Output) { t.mover.Complete(out) }
 
 // dirLogs implements logdir.Logs, through which a directory's checkpoints see its partitions.
 type dirLogs struct {

@@ -11,7 +11,7 @@ func TestALogIsInUseDuringItsReset(t *testing.T) {
 	c := newCluster(t)
 	table := c.nodes[2].table
 	state := &metadata.Partition{Topic: clusterTopic.ID, Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1}}
-	var out Out
+	var out Output
 	table.Assign(Assignment{Topic: clusterTopic, Partition: state, MinISR: 1}, nil, c.at, &out)
 	logs := dirLogs{Directory: table.catalog.Dirs[0], table: table}
 	if written, writing := logs.InUse(clusterLog); written || writing {

@@ -63,7 +63,7 @@ func (g *diskGuard) nextMeasurement() clock.Instant {
 	return next
 }
 
-func (g *diskGuard) measure(now clock.Instant, out *Out) {
+func (g *diskGuard) measure(now clock.Instant, out *Output) {
 	for _, d := range g.Dirs {
 		if now >= d.Space.NextMeasurement() {
 			d.Space.BeginMeasurement(now)
@@ -81,7 +81,7 @@ func (t *Table) FileDeleteDelay(id storage.LogID) (time.Duration, bool) {
 }
 
 // measurementDone takes the result of a job.Space. After an error the last figures stand.
-func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
+func (g *diskGuard) measurementDone(res job.Result, at EventTime, out *Output) {
 	dir := g.Dirs[res.Dir]
 	if !dir.Online() {
 		return
@@ -104,7 +104,7 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 	}
 	if j := space.Journal(); j.Full {
 		assert.Reached("partition: reserve of the journal volume reached")
-		out.Lines = append(out.Lines, Line{Level: slog.LevelError, Text: "disk full; rejecting produce requests until the journal volume has space",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelError, Text: "disk full; rejecting produce requests until the journal volume has space",
 			Attrs: append(dir.DiskAttrs(), slog.Int64("free_bytes", j.Free), slog.Int64("reserve_bytes", j.Reserve))})
 		return
 	}
@@ -113,7 +113,7 @@ func (g *diskGuard) measurementDone(res job.Result, at Moment, out *Out) {
 		assert.Reached("partition: disk reserve reached")
 		level, text = slog.LevelError, "disk full; rejecting produce requests until topics are deleted, retention is lowered or space is added"
 	}
-	out.Lines = append(out.Lines, Line{Level: level, Text: text,
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: level, Text: text,
 		Attrs: []slog.Attr{slog.Int64("free_bytes", space.Free()), slog.Int64("reserve_bytes", space.Reserve()), dir.LogAttr()}})
 }
 

@@ -1,13 +1,13 @@
 // Package partition manages the partition replicas of one broker, as Kafka's
 // ReplicaManager does. It is a state machine: each call on a Table takes an event
-// and adds the resulting disk jobs, responses and messages to an Out.
+// and adds the resulting disk jobs, responses and messages to an Output.
 //
 // The fields of a Table are its components, which each own the state of one task. A component registers once for its
 // timer, job results, settings and draining (components.go). Under internal, package local has the state that they
 // share, and packages cleaning, move and repair are components that see the others only through a Host (host.go).
 //
 // Packages replica and producer hold the rules for a single partition. Every change to a replica has three steps:
-// observeState notes its state, the replica fills a replica.Out, and Table.applyReplicaOutput acts on both.
+// observeState notes its state, the replica fills a replica.Output, and Table.applyReplicaOutput acts on both.
 //
 // The cost of an event is proportional to the partitions that it touches. Only
 // periodic maintenance, a new registration and a full disk visit all of them.
@@ -33,7 +33,7 @@
 //     its response; an incremental one examines only the ready entries.
 //   - The disk reserve is free space that is kept for metadata, offset commits and cleanup. A disk is full once
 //     only the reserve is left, and low on space below twice the reserve.
-//   - A Moment is the time of an event: monotonic (Now), by the local wall clock (Wall), and by the wall time
+//   - An EventTime is the time of an event: monotonic (Now), by the local wall clock (Wall), and by the wall time
 //     that the cluster agrees on (Cluster, the cluster time, which is 0 while unknown).
-//   - Partition.Rare holds the state that few partitions need. It is nil until EnsureRare is called.
+//   - Partition.Rare holds the state that few partitions need. It is nil until EnsureCold is called.
 package partition

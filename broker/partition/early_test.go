@@ -18,7 +18,7 @@ func TestWhatIsShownIsNewsForFollowersOnly(t *testing.T) {
 		Topic: clusterTopic.ID, Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2},
 	}
 	for _, id := range []metadata.NodeID{1, 2} {
-		var out Out
+		var out Output
 		c.nodes[id].table.Assign(Assignment{Topic: clusterTopic, Partition: p, MinISR: 1}, nil, c.at, &out)
 		c.act(c.nodes[id], &out)
 	}
@@ -35,7 +35,7 @@ func TestWhatIsShownIsNewsForFollowersOnly(t *testing.T) {
 	rt.Topic, rp.PartitionMaxBytes = "t", 1<<20
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
-	var out Out
+	var out Output
 	leader.table.Fetch(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, c.at, &out)
 	c.act(leader, &out)
 
@@ -61,7 +61,7 @@ func TestWhatIsShownIsNewsForFollowersOnly(t *testing.T) {
 
 	follower := c.nodes[2]
 	fetch := func() {
-		var fo fetcher.Out
+		var fo fetcher.Output
 		follower.fetcher.Wake(c.at.Now, &fo)
 		c.fetched(follower, &fo)
 	}

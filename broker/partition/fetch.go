@@ -138,12 +138,12 @@ type fetchRead struct {
 }
 
 // Fetch handles a Fetch request.
-func (t *Table) Fetch(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (t *Table) Fetch(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	t.Stats.FetchRequests++
 	t.fetches.handle(c, req, at, out)
 }
 
-func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	body := req.Body.(*kmsg.FetchRequest)
 	// A client must not use the session of another principal.
 	if req.Peer == wire.NoPeer && h.sessions.OwnedByOther(body.SessionID, req.Principal) {
@@ -165,7 +165,7 @@ func (h *fetchHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *
 	if s := h.sessions.ClosedBy(body, f.peer); s != nil {
 		h.completeNow(h.bySession[s], at, out)
 	}
-	var ended session.Out
+	var ended session.Output
 	// After it reports a corrupt log, a follower must fetch the partition again before it can join the ISR. The report may come late
 	// from an old connection, and the follower's current session would never name an idle partition again.
 	if f.peer != wire.NoPeer && body.SessionEpoch == 0 && reportsCorruptLog(body) {
@@ -203,7 +203,7 @@ func reportsCorruptLog(req *kmsg.FetchRequest) bool {
 }
 
 // newFetch returns the state of a request that has just arrived, without its session.
-func (h *fetchHandler) newFetch(c wire.Caller, req *wire.Request, body *kmsg.FetchRequest, at Moment) *pendingFetch {
+func (h *fetchHandler) newFetch(c wire.Caller, req *wire.Request, body *kmsg.FetchRequest, at EventTime) *pendingFetch {
 	maxBytes := min(int64(max(body.MaxBytes, 0)), h.table.cfg.FetchMaxBytes)
 	maxWait := min(time.Duration(max(body.MaxWaitMillis, 0))*time.Millisecond, maxFetchWait)
 	namesRack := body.Rack != "" && body.Version >= readReplicaVersion
@@ -230,7 +230,7 @@ func (h *fetchHandler) newFetch(c wire.Caller, req *wire.Request, body *kmsg.Fet
 }
 
 // failEndedSessions fails the fetches of evicted sessions.
-func (h *fetchHandler) failEndedSessions(ended *session.Out, out *Out) {
+func (h *fetchHandler) failEndedSessions(ended *session.Output, out *Output) {
 	for _, s := range ended.Ended {
 		if f := h.bySession[s]; f != nil {
 			h.reject(f, wire.ErrFetchSessionNotFound, out)
@@ -240,12 +240,12 @@ func (h *fetchHandler) failEndedSessions(ended *session.Out, out *Out) {
 
 // dropSession closes a session that the fetcher will not use again.
 func (h *fetchHandler) dropSession(s *session.Session) {
-	var ended session.Out
+	var ended session.Output
 	h.sessions.Close(s, &ended)
 }
 
 // tryComplete responds, starts read jobs or delays the fetch.
-func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) tryComplete(f *pendingFetch, at EventTime, out *Output) {
 	if f.state != fetchWaiting {
 		return
 	}
@@ -282,7 +282,7 @@ func (h *fetchHandler) tryComplete(f *pendingFetch, at Moment, out *Out) {
 
 // submitReads submits a read job for each partition whose records are not in memory. Each job may use all the
 // room that the in-memory records leave; respond applies the size limit to the total.
-func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
+func (h *fetchHandler) submitReads(f *pendingFetch, out *Output) {
 	f.state = fetchReading
 	f.usedReadJobs = true
 	h.track(f)
@@ -322,7 +322,7 @@ func (h *fetchHandler) submitReads(f *pendingFetch, out *Out) {
 // collect returns the bytes found, the number of partitions that need a read job, whether the response
 // must be sent at once, and whether a partition is blocked and has not failed.
 func (h *fetchHandler) collect(
-	f *pendingFetch, timedOut bool, at Moment, out *Out,
+	f *pendingFetch, timedOut bool, at EventTime, out *Output,
 ) (availableBytes int64, readJobs int, respondNow, blocked bool) {
 	full := f.session.Full()
 	bytesLeft := f.maxBytes
@@ -394,7 +394,7 @@ func (t *Table) FetchOffset(consumer uint64, id storage.LogID) int64 {
 	return t.fetchOffsets.Offset(grouplag.Consumer(consumer), id)
 }
 
-func (h *fetchHandler) readDone(res job.Result, at Moment, out *Out) {
+func (h *fetchHandler) readDone(res job.Result, at EventTime, out *Output) {
 	ticket := res.Job.(job.Read).Ticket
 	r := h.reads[ticket]
 	delete(h.reads, ticket)

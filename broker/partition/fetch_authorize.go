@@ -30,7 +30,7 @@ func (pr *reader) mayRead(p *local.Partition, e *session.Entry, params *fetchPar
 }
 
 // Reauthorize re-examines the consumers' delayed fetches and session entries after the ACLs have changed.
-func (t *Table) Reauthorize(at Moment, out *Out) {
+func (t *Table) Reauthorize(at EventTime, out *Output) {
 	h := &t.fetches
 	h.sessions.MarkConsumersReady()
 	for _, conn := range slices.Sorted(maps.Keys(h.byConn)) {

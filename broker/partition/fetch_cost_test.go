@@ -38,14 +38,14 @@ func (c *cluster) settle() {
 			busy = busy || len(n.queue)+len(n.progress) > 0
 			c.run(n, len(n.queue))
 			for _, r := range GroupProgress(n.id, n.epoch, n.progress) {
-				var out Out
+				var out Output
 				c.nodes[r.To].table.Progress(n.id, r.Req, c.at, &out)
 				c.act(c.nodes[r.To], &out)
 			}
 			n.progress = nil
 			if n.fetcher.NextWake() <= c.at.Now {
 				busy = true
-				var fo fetcher.Out
+				var fo fetcher.Output
 				n.fetcher.Wake(c.at.Now, &fo)
 				c.fetched(n, &fo)
 			}
@@ -58,7 +58,7 @@ func (c *cluster) settle() {
 func (c *cluster) pass(d time.Duration) {
 	c.at.Now = c.at.Now.Add(d)
 	for _, id := range []metadata.NodeID{1, 2} {
-		var out Out
+		var out Output
 		c.nodes[id].table.Wake(c.at, &out)
 		c.act(c.nodes[id], &out)
 	}
@@ -81,7 +81,7 @@ func (c *cluster) produceTo(index int32) {
 	}
 	rt.Partitions = append(rt.Partitions, p)
 	req.Topics = append(req.Topics, rt)
-	var out Out
+	var out Output
 	c.nodes[1].table.Produce(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer, Produce: []wire.ProduceEntry{{Batch: batch, Facts: facts}}}, c.at, &out)
 	c.act(c.nodes[1], &out)
 }
@@ -97,7 +97,7 @@ func TestFetchesCostWhatChanged(t *testing.T) {
 			Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2},
 		}
 		for _, id := range []metadata.NodeID{1, 2} {
-			var out Out
+			var out Output
 			c.nodes[id].table.Assign(Assignment{Topic: clusterTopic, Partition: p, MinISR: 1}, nil, c.at, &out)
 			c.act(c.nodes[id], &out)
 		}
@@ -107,7 +107,7 @@ func TestFetchesCostWhatChanged(t *testing.T) {
 	if begun.named != many || begun.answered != many {
 		t.Fatalf("the first fetch: %+v, want every partition once", begun)
 	}
-	c.nodes[1].table.Reauthorize(c.at, new(Out))
+	c.nodes[1].table.Reauthorize(c.at, new(Output))
 	if w := c.work().since(begun); w.looked != 0 {
 		t.Errorf("without a consumer, a change of the ACLs costs %+v", w)
 	}
@@ -155,7 +155,7 @@ func (c *cluster) consume(t *testing.T, from, to int32) {
 		rt.Partitions = append(rt.Partitions, p)
 	}
 	req.Topics = append(req.Topics, rt)
-	var out Out
+	var out Output
 	c.nodes[1].table.Fetch(c.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, c.at, &out)
 	if len(out.Replies) != 1 {
 		t.Fatal("the consumer's first fetch is not answered")
@@ -163,7 +163,7 @@ func (c *cluster) consume(t *testing.T, from, to int32) {
 	next := kmsg.NewPtrFetchRequest()
 	next.Version, next.MaxBytes, next.MinBytes, next.MaxWaitMillis = 17, 1<<20, 1<<19, 300_000
 	next.SessionID, next.SessionEpoch = out.Replies[0].Response.Body.(*wire.FetchResponse).SessionID, 1
-	out = Out{}
+	out = Output{}
 	c.nodes[1].table.Fetch(c.caller(), &wire.Request{Body: next, Peer: wire.NoPeer}, c.at, &out)
 	if len(out.Replies) != 0 {
 		t.Fatal("the consumer's fetch does not wait")

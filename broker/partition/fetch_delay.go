@@ -70,14 +70,14 @@ func (h *fetchHandler) untrack(f *pendingFetch) {
 }
 
 // notifyAll re-examines the fetches of both followers and consumers that wait for a partition.
-func (h *fetchHandler) notifyAll(p *local.Partition, at Moment, out *Out) {
+func (h *fetchHandler) notifyAll(p *local.Partition, at EventTime, out *Output) {
 	const followersOnly = false
 	h.notify(p, followersOnly, at, out)
 }
 
 // notify re-examines the fetches that wait for a partition. followersOnly is for a change of only the log
 // end, which does not concern consumers.
-func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment, out *Out) {
+func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at EventTime, out *Output) {
 	// Share partitions read the log without these fetches, and learn of changes through LogChanged.
 	if logChanged := h.table.LogChanged; logChanged != nil && !followersOnly {
 		logChanged(p.LogID())
@@ -116,7 +116,7 @@ func (h *fetchHandler) notify(p *local.Partition, followersOnly bool, at Moment,
 }
 
 // completeNow ends the delay of a fetch, which may be nil.
-func (h *fetchHandler) completeNow(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) completeNow(f *pendingFetch, at EventTime, out *Output) {
 	if f != nil && f.state == fetchWaiting {
 		f.deadline = at.Now
 		h.tryComplete(f, at, out)
@@ -124,7 +124,7 @@ func (h *fetchHandler) completeNow(f *pendingFetch, at Moment, out *Out) {
 }
 
 // expire completes the fetches whose deadline is at or before the time due.
-func (h *fetchHandler) expire(due clock.Instant, at Moment, out *Out) {
+func (h *fetchHandler) expire(due clock.Instant, at EventTime, out *Output) {
 	for {
 		entry, ok := h.deadlines.PopDue(due)
 		if !ok {
@@ -150,7 +150,7 @@ func (h *fetchHandler) awaitLease(f *pendingFetch) {
 
 // leaseRenewed retries the fetches that awaitLease has queued. It is called for a new lease, and also for a replica's
 // confirmation.
-func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
+func (h *fetchHandler) leaseRenewed(at EventTime, out *Output) {
 	fetches := h.awaitingLease
 	h.awaitingLease = nil
 	for _, f := range fetches {
@@ -160,14 +160,14 @@ func (h *fetchHandler) leaseRenewed(at Moment, out *Out) {
 }
 
 // ConnClosed cancels the delayed fetches of a connection.
-func (t *Table) ConnClosed(conn uint64, out *Out) {
+func (t *Table) ConnClosed(conn uint64, out *Output) {
 	t.followerConns.closed(conn)
 	t.fetchOffsets.ConnClosed(conn)
 	t.fetches.connClosed(conn, out)
 }
 
 // connClosed gives each fetch an empty reply, which releases its memory.
-func (h *fetchHandler) connClosed(conn uint64, out *Out) {
+func (h *fetchHandler) connClosed(conn uint64, out *Output) {
 	connFetches := h.byConn[conn]
 	delete(h.byConn, conn)
 	for _, f := range connFetches {
@@ -183,7 +183,7 @@ func (h *fetchHandler) connClosed(conn uint64, out *Out) {
 
 // awaitConfirmation holds a consumer's newly arrived fetch, beyond its max wait if necessary, until the confirmer has
 // established that this broker still leads its partitions, or has given up.
-func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at EventTime, out *Output) {
 	var partitions []*local.Partition
 	for e := range f.session.Entries() {
 		// A partition that this broker follows counts too, if the consumer may read from followers. Only a
@@ -195,7 +195,7 @@ func (h *fetchHandler) awaitConfirmation(f *pendingFetch, at Moment, out *Out) {
 	// In this state, as during a read job, neither new records nor the deadline complete the fetch.
 	f.state = fetchReading
 	h.track(f)
-	h.table.confirmer.await(slices.Clone(partitions), at, out, func(at Moment, out *Out) {
+	h.table.confirmer.await(slices.Clone(partitions), at, out, func(at EventTime, out *Output) {
 		if f.state == fetchCompleted {
 			return
 		}

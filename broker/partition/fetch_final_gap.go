@@ -19,7 +19,7 @@ const (
 )
 
 // holdFinalGaps examines the results of a fetch's read jobs, and reports whether it has made the fetch wait again.
-func (h *fetchHandler) holdFinalGaps(f *pendingFetch, at Moment, out *Out) bool {
+func (h *fetchHandler) holdFinalGaps(f *pendingFetch, at EventTime, out *Output) bool {
 	// An incremental fetch would lose track of the entry. The clients above use no sessions.
 	if !f.isConsumer() || f.forBackup || f.version >= promptFinalGapVersion || !f.session.Full() {
 		return false

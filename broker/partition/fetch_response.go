@@ -9,7 +9,7 @@ import (
 )
 
 // respond sends the response. Only its first batch may exceed the size limits.
-func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) respond(f *pendingFetch, at EventTime, out *Output) {
 	b := responseBuilder{table: h.table, fetch: f, bytesLeft: f.maxBytes}
 	for i := range f.partitions {
 		result := &f.partitions[i]
@@ -42,7 +42,7 @@ func (h *fetchHandler) respond(f *pendingFetch, at Moment, out *Out) {
 
 // respondEmpty responds without partitions. An existing session continues, and a new one is
 // not created, since its first response must be complete.
-func (h *fetchHandler) respondEmpty(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) respondEmpty(f *pendingFetch, at EventTime, out *Output) {
 	if f.session.Full() { // a full fetch, whose session is new
 		h.dropSession(f.session)
 	}
@@ -50,7 +50,7 @@ func (h *fetchHandler) respondEmpty(f *pendingFetch, at Moment, out *Out) {
 }
 
 // reject fails a whole fetch.
-func (h *fetchHandler) reject(f *pendingFetch, err error, out *Out) {
+func (h *fetchHandler) reject(f *pendingFetch, err error, out *Output) {
 	if f.state == fetchCompleted {
 		return
 	}

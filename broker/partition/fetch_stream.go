@@ -64,7 +64,7 @@ func (f *pendingFetch) streamContinues(now clock.Instant) bool {
 }
 
 // continueStream looks for the next response after a partial one.
-func (h *fetchHandler) continueStream(f *pendingFetch, at Moment, out *Out) {
+func (h *fetchHandler) continueStream(f *pendingFetch, at EventTime, out *Output) {
 	f.stream.sendAt = clock.Never
 	h.tryComplete(f, at, out)
 }
@@ -126,7 +126,7 @@ func (h *fetchHandler) nextStreamResponse() clock.Instant {
 	return next
 }
 
-func (h *fetchHandler) sendStreamResponses(at Moment, out *Out) {
+func (h *fetchHandler) sendStreamResponses(at EventTime, out *Output) {
 	for _, f := range slices.Clone(h.streams) {
 		if f.stream.sendAt <= at.Now {
 			h.tryComplete(f, at, out)

@@ -15,10 +15,10 @@ import (
 func (s *fetchStream) readBytes() int64 { return s.responseBytes / 2 }
 
 // readForStream completes a result that needs a read job, of which it runs one at a time for each follower.
-func (pr *reader) readForStream(p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, out *Out) {
+func (pr *reader) readForStream(p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, out *Output) {
 	res.needsReadJob = false
 	position := local.StreamPosition{Session: e.Session().ID(), LeaderEpoch: e.LeaderEpoch, Offset: e.Offset}
-	read := p.EnsureRare().StreamReads[params.peer]
+	read := p.EnsureCold().StreamReads[params.peer]
 	switch {
 	case read != nil && !read.Done:
 		assert.Reached("partition: a stream goes on during a read")
@@ -33,12 +33,12 @@ func (pr *reader) readForStream(p *local.Partition, e *session.Entry, params *fe
 	}
 }
 
-func (pr *reader) submitStreamRead(p *local.Partition, follower metadata.NodeID, read *local.StreamRead, res *readResult, out *Out) {
-	if p.Rare.StreamReads == nil {
-		p.Rare.StreamReads = map[metadata.NodeID]*local.StreamRead{}
+func (pr *reader) submitStreamRead(p *local.Partition, follower metadata.NodeID, read *local.StreamRead, res *readResult, out *Output) {
+	if p.Cold.StreamReads == nil {
+		p.Cold.StreamReads = map[metadata.NodeID]*local.StreamRead{}
 	}
-	p.Rare.StreamReads[follower] = read
-	ticket := pr.Events.Await(func(result job.Result, at Moment, out *Out) {
+	p.Cold.StreamReads[follower] = read
+	ticket := pr.Events.Await(func(result job.Result, at EventTime, out *Output) {
 		read.Done, read.Region, read.Err = true, result.Region, result.Err
 		if read.Err == nil && read.Region.Len == 0 { // a later read may find more
 			releaseStreamRead(p, follower)
@@ -52,10 +52,10 @@ func (pr *reader) submitStreamRead(p *local.Partition, follower metadata.NodeID,
 
 // releaseStreamRead discards a completed read, once a response has used or superseded it. p may be nil.
 func releaseStreamRead(p *local.Partition, follower metadata.NodeID) {
-	if p == nil || p.Rare == nil {
+	if p == nil || p.Cold == nil {
 		return
 	}
-	if read := p.Rare.StreamReads[follower]; read != nil && read.Done {
-		delete(p.Rare.StreamReads, follower)
+	if read := p.Cold.StreamReads[follower]; read != nil && read.Done {
+		delete(p.Cold.StreamReads, follower)
 	}
 }

@@ -69,7 +69,7 @@ func (l *streamLink) do(commands ...string) {
 func (l *streamLink) pass(d time.Duration) {
 	l.at.Now = l.at.Now.Add(d)
 	l.command(&datadriven.TestData{Cmd: "pass"})
-	var out fetcher.Out
+	var out fetcher.Output
 	l.follower.fetcher.Wake(l.at.Now, &out)
 	l.requests = append(l.requests, out.Calls...)
 }
@@ -95,7 +95,7 @@ func (l *streamLink) deliverResponses(n int) {
 	for ; n > 0 && len(l.responses) > 0; n-- {
 		r := l.responses[0]
 		l.responses, r.MayStream = l.responses[1:], true
-		var out fetcher.Out
+		var out fetcher.Output
 		l.follower.fetcher.HandleResponse(1, r.seq, r.Fetched, nil, l.at.Now, &out)
 		l.fetched(l.follower, &out)
 	}

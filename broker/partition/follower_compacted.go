@@ -28,7 +28,7 @@ func (f *follower) copiedLostCompaction(p *local.Partition) bool {
 }
 
 // recopy discards the log so that it is fetched again from the leader's log start.
-func (f *follower) recopy(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
+func (f *follower) recopy(p *local.Partition, resp *wire.FetchedPartition, out *Output) {
 	assert.Reached("partition: compacted log copied again")
 	p.Log(out, slog.LevelInfo, "refetching the whole log because the leader has purged tombstones that this replica missed",
 		slog.Int64("log_end", int64(p.Replica.LogEnd())))

@@ -62,7 +62,7 @@ func TestDoubtfulTailWithoutASavedWatermark(t *testing.T) {
 				}
 				for _, m := range []*member{n, cl.nodes[2]} {
 					cl.setImage(m, state, metadata.Config{Name: metadata.MinISRConfig, Value: c.minISR})
-					var out Out
+					var out Output
 					m.table.Assign(Assignment{Topic: topic, Partition: &state, MinISR: m.table.catalog.Image.MinISR(&state)}, m.rec, cl.at, &out)
 					cl.act(m, &out)
 				}

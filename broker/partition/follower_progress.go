@@ -8,7 +8,7 @@ import (
 
 // reportProgress sends the follower's synced offset to the leader, unless the leader has already
 // acknowledged it. A fetch offset cannot serve for this, because followers fetch ahead of their syncs.
-func (f *follower) reportProgress(p *local.Partition, at Moment, out *Out) {
+func (f *follower) reportProgress(p *local.Partition, at EventTime, out *Output) {
 	if p.OfflineErr != nil {
 		return
 	}

@@ -24,7 +24,7 @@ func noteDoubtfulTail(p *local.Partition, state *metadata.Partition, from record
 	wasCompacted := cfg.Compact && !cfg.Mirrored && from < expectedCompaction(p).Reach
 	lostCommitted := from < r.HighWatermark() || wasCompacted || contradictsRemoteLog(p)
 	if isDoubtful && !lostCommitted && p.DoubtfulTail() == nil {
-		p.EnsureRare().Tail = &local.DoubtfulTail{From: from, Epoch: r.Epoch()}
+		p.EnsureCold().Tail = &local.DoubtfulTail{From: from, Epoch: r.Epoch()}
 	}
 }
 
@@ -38,15 +38,15 @@ func (f *follower) setsTailAside(p *local.Partition, state *metadata.Partition) 
 }
 
 // saveTail submits the job that sets a tail aside, unless that is running or would fail as it did before.
-func (f *follower) saveTail(p *local.Partition, tail *local.DoubtfulTail, out *Out) {
+func (f *follower) saveTail(p *local.Partition, tail *local.DoubtfulTail, out *Output) {
 	space := f.SpaceOf(p)
 	keepFree := space.Reserve() / 2 // as for other essential writes
 	lacksSpace := tail.Err != nil && space.Total() > 0 && space.Free()-tail.Bytes < keepFree
-	if tail.Saving || lacksSpace || errors.As(tail.Err, new(*storage.DamageError)) {
+	if tail.Saving || lacksSpace || errors.As(tail.Err, new(*storage.CorruptionError)) {
 		return
 	}
 	tail.Saving = true
-	ticket := f.Events.Await(func(res job.Result, at Moment, out *Out) {
+	ticket := f.Events.Await(func(res job.Result, at EventTime, out *Output) {
 		tail.Saving, tail.Saved = false, res.Err == nil
 		tail.Bytes, tail.Err = res.Bytes, res.Err
 		if tail.Saved && p.IsOpen() {

@@ -17,7 +17,7 @@ import (
 // While a truncation or a reset is outstanding, the follower does not fetch.
 
 // truncate removes the records that diverge from the leader's log.
-func (f *follower) truncate(p *local.Partition, resp *wire.FetchedPartition, at Moment, out *Out) {
+func (f *follower) truncate(p *local.Partition, resp *wire.FetchedPartition, at EventTime, out *Output) {
 	d := resp.Diverging
 	end, losesCommitted, err := p.Replica.Diverged(replica.Divergence{Epoch: d.Epoch, End: d.End})
 	if err != nil {
@@ -47,7 +47,7 @@ func (f *follower) truncate(p *local.Partition, resp *wire.FetchedPartition, at 
 	// prefix of its own, although the producers of the deleted records may belong to a lost history.
 	losesAllEpochs := p.OutsideISRAndELR && end < p.Replica.LogStart() && p.Replica.EpochOf(end-1) == record.NoEpoch
 	if undoesCompaction || losesAllEpochs {
-		p.EnsureRare().StartedIn = nil
+		p.EnsureCold().StartedIn = nil
 		f.table.submit(p, job.Reset{Log: p.LogID(), Start: resp.LogStart}, out)
 		return
 	}
@@ -74,7 +74,7 @@ func (f *follower) compactionReliesOnTail(p *local.Partition, end record.Offset)
 //
 // The log is kept until the leader signals with OFFSET_OUT_OF_RANGE that the replica has left the ISR and
 // ELR. A salvaged log may then be able to continue. Any other is reset, once the leader has verified its own.
-func (f *follower) discardCorrupt(p *local.Partition, resp *wire.FetchedPartition, out *Out) bool {
+func (f *follower) discardCorrupt(p *local.Partition, resp *wire.FetchedPartition, out *Output) bool {
 	if !errors.Is(resp.Err, storage.ErrOutOfRange) || !p.OutsideISRAndELR {
 		return false
 	}
@@ -95,12 +95,12 @@ func (f *follower) discardCorrupt(p *local.Partition, resp *wire.FetchedPartitio
 //
 // The log then has deleted records, and under quorum commit the replica may be electable. So it takes no second batch
 // until the leader's log start offset is on its disk. With only one, it loses every comparison of logs.
-func (f *follower) resetToBatch(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
+func (f *follower) resetToBatch(p *local.Partition, resp *wire.FetchedPartition, out *Output) {
 	assert.Reached("partition: log begins within a batch")
 	first := *resp
 	first.Batches, first.Bad = resp.Batches[:1], nil
-	p.EnsureRare().FetchAfterReset = &local.DeferredFetch{Response: first, Epoch: p.Replica.Epoch()}
-	p.Rare.RequiredStart = resp.LogStart
+	p.EnsureCold().FetchAfterReset = &local.DeferredFetch{Response: first, Epoch: p.Replica.Epoch()}
+	p.Cold.RequiredStart = resp.LogStart
 	f.reset(p, resp.Batches[0].BaseOffset(), out)
 }
 
@@ -108,11 +108,11 @@ func (f *follower) resetToBatch(p *local.Partition, resp *wire.FetchedPartition,
 // with objects need not, since its log start offset is in the metadata.
 func awaitsRequiredStart(p *local.Partition) bool {
 	r := &p.Replica
-	return p.Rare != nil && r.LogStart() < min(p.Rare.RequiredStart, p.LeaderLogStart) && !r.Empty() && !p.HasObjects()
+	return p.Cold != nil && r.LogStart() < min(p.Cold.RequiredStart, p.LeaderLogStart) && !r.Empty() && !p.HasObjects()
 }
 
 // appendDeferred appends the response that waited for a reset, if there is one.
-func (f *follower) appendDeferred(deferred *local.DeferredFetch, p *local.Partition, replicaOut *replica.Out, at Moment, out *Out) {
+func (f *follower) appendDeferred(deferred *local.DeferredFetch, p *local.Partition, replicaOut *replica.Output, at EventTime, out *Output) {
 	r := &p.Replica
 	if deferred == nil || !r.Following() || r.Epoch() != deferred.Epoch {
 		return
@@ -124,7 +124,7 @@ func (f *follower) appendDeferred(deferred *local.DeferredFetch, p *local.Partit
 }
 
 // resetToLeaderStart discards a log that has nothing in common with the leader's.
-func (f *follower) resetToLeaderStart(p *local.Partition, resp *wire.FetchedPartition, out *Out) {
+func (f *follower) resetToLeaderStart(p *local.Partition, resp *wire.FetchedPartition, out *Output) {
 	assert.Reached("partition: log reset to the leader's log start")
 	p.Log(out, slog.LevelInfo, "log does not overlap the leader's; truncating fully",
 		slog.Int64("offset", int64(resp.LogStart)), slog.Int64("log_end", int64(p.Replica.LogEnd())))
@@ -133,9 +133,9 @@ func (f *follower) resetToLeaderStart(p *local.Partition, resp *wire.FetchedPart
 }
 
 // reset empties the log and restarts it at start.
-func (f *follower) reset(p *local.Partition, start record.Offset, out *Out) {
+func (f *follower) reset(p *local.Partition, start record.Offset, out *Output) {
 	p.Replica.Reset()
-	p.EnsureRare().StartedIn = nil
+	p.EnsureCold().StartedIn = nil
 	p.Truncating = true
 	f.table.submit(p, job.Reset{Log: p.LogID(), Start: start}, out)
 }
@@ -147,7 +147,7 @@ func (f *follower) reset(p *local.Partition, start record.Offset, out *Out) {
 // learns of the truncation only after the last job.
 //
 // The replica may also be a leader, which resets a log that contradicts the records in the object store.
-func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
+func (f *follower) truncationDone(res job.Result, at EventTime, out *Output) {
 	truncateJob, isTruncate := res.Job.(job.Truncate)
 	id := truncateJob.Log
 	if !isTruncate {
@@ -158,15 +158,15 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 		return
 	}
 	before := observeState(p)
-	deferred := p.EnsureRare().FetchAfterReset
-	p.EnsureRare().FetchAfterReset = nil
+	deferred := p.EnsureCold().FetchAfterReset
+	p.EnsureCold().FetchAfterReset = nil
 	p.Truncating = false
 
 	if res.Err != nil && truncateJob.Replay == 0 {
 		f.truncationFailed(p, before, res.Err, at, out)
 		return
 	}
-	p.Rare.Tail = nil
+	p.Cold.Tail = nil
 
 	if isTruncate && truncateJob.Replay == 0 && !p.Producers.CanTruncate(res.View.End()) {
 		assert.Reached("partition: producers rebuilt from the log")
@@ -186,10 +186,10 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 		p.OfflineErr = nil
 		p.Producers, _, err = decodeSnapshot([]byte(res.Job.(job.Reset).Snapshot), at.Now)
 		f.table.repairer.Forget(p)
-		p.EnsureRare().FalseAlarms = 0 // read failures that turned out not to be corruption
+		p.EnsureCold().FalseAlarms = 0 // read failures that turned out not to be corruption
 	}
 	p.View, f.table.maintenance.hasUnpacked = res.View, true
-	var replicaOut replica.Out
+	var replicaOut replica.Output
 	p.Replica.Truncated(res.View.Start(), res.View.End(), epochsOf(res.View), &replicaOut)
 	f.MarkChanged(p)
 	f.table.propagateHighWatermark(p)
@@ -204,11 +204,11 @@ func (f *follower) truncationDone(res job.Result, at Moment, out *Out) {
 
 // truncationFailed handles the failure of a reset, or of a truncation's first job, which leaves the log unchanged.
 // The follower fetches again after a pause.
-func (f *follower) truncationFailed(p *local.Partition, before observedState, err error, at Moment, out *Out) {
-	var replicaOut replica.Out
+func (f *follower) truncationFailed(p *local.Partition, before observedState, err error, at EventTime, out *Output) {
+	var replicaOut replica.Output
 	p.Replica.TruncateFailed(at.Now.Add(followerBackoff), &replicaOut)
 	p.Replica.LogStartAdvanced(p.View.Start(), epochsOf(p.View)) // records may have been deleted meanwhile
-	p.EnsureRare().StartedIn = nil
+	p.EnsureCold().StartedIn = nil
 	if p.Replica.Leading() {
 		f.table.leaderResets.retryAt = at.Now.Add(followerBackoff)
 	}
@@ -220,7 +220,7 @@ func (f *follower) truncationFailed(p *local.Partition, before observedState, er
 
 // rollBackProducers makes the producer state match the truncated log. After a first job it undoes the removed
 // batches in memory. After a second it restores the stored snapshot and replays the batches that follow it.
-func (f *follower) rollBackProducers(p *local.Partition, j job.Truncate, res job.Result, at Moment) error {
+func (f *follower) rollBackProducers(p *local.Partition, j job.Truncate, res job.Result, at EventTime) error {
 	if j.Replay == 0 {
 		p.Producers.Truncate(res.View.End())
 		return nil

@@ -331,7 +331,7 @@ func (f *forks) exchange(n *forkNode) {
 	client, leader := fetcher.New(cfg), f.leader
 	client.SetBrokerEpoch(1)
 	client.Follow(fetcher.Follow(n.out.Follow[len(n.out.Follow)-1]), n.at.Now)
-	var out fetcher.Out
+	var out fetcher.Output
 	if client.Wake(n.at.Now, &out); len(out.Calls) == 0 { // it backs off
 		n.wait(1000)
 		return
@@ -407,7 +407,7 @@ func (n *forkNode) checkpoint() {
 // crash loses the node's unsynced writes, and recovers it.
 func (f *forks) crash(n *forkNode) {
 	f.Logf("  node %d crashes", n.id)
-	n.disk, n.out, n.held = n.disk.Crash(f.Rand), Out{}, false
+	n.disk, n.out, n.held = n.disk.Crash(f.Rand), Output{}, false
 	n.truncatedCompacted = false
 	if f.assign(n, n.start()); n == f.leader {
 		f.beginEpoch(n.id, n.id, witness)

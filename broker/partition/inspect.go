@@ -14,9 +14,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Glance is a summary of a partition's status: the part that is cheap to read. It shares memory with the
+// Summary is a summary of a partition's status: the part that is cheap to read. It shares memory with the
 // partition and is valid until the next event.
-type Glance struct {
+type Summary struct {
 	Topic         string
 	Log           storage.LogID
 	LeaderEpoch   record.LeaderEpoch
@@ -28,7 +28,7 @@ type Glance struct {
 	Epochs        []replica.EpochStart
 	View          storage.View
 	Dir           job.Dir // holds the log
-	Damage        error   // why the partition is offline, or nil
+	Corruption    error   // why the partition is offline, or nil
 	Repairing     bool    // the log is corrupt or suspected to be, whether or not it is offline
 
 	Leader         metadata.NodeID // NoNode if there is no leader
@@ -41,34 +41,34 @@ type Glance struct {
 
 // Status is the full state of a partition.
 type Status struct {
-	Glance
+	Summary
 	Producers    int                      // the number of known producers
 	ProducerHash uint64                   // a hash of the producer state, as of the synced batches
 	Parked       int                      // pending fetches of the whole broker
 	Lags         []replica.FollowerStatus // the followers' progress, if this broker leads
 }
 
-// Glances calls visit for each open partition, ordered by topic name and index.
-func (t *Table) Glances(visit func(Glance)) {
+// Summaries calls visit for each open partition, ordered by topic name and index.
+func (t *Table) Summaries(visit func(Summary)) {
 	for _, tp := range t.catalog.SortedTopics() {
 		for _, p := range tp.Partitions {
 			if p != nil {
-				visit(glanceOf(p))
+				visit(summaryOf(p))
 			}
 		}
 	}
 }
 
-// Glance returns the state of one partition, if it is open.
-func (t *Table) Glance(id storage.LogID) (Glance, bool) {
+// Summary returns the state of one partition, if it is open.
+func (t *Table) Summary(id storage.LogID) (Summary, bool) {
 	if p := t.catalog.Partition(id); p != nil {
-		return glanceOf(p), true
+		return summaryOf(p), true
 	}
-	return Glance{}, false
+	return Summary{}, false
 }
 
-func glanceOf(p *local.Partition) Glance {
-	return Glance{
+func summaryOf(p *local.Partition) Summary {
+	return Summary{
 		Removed:        p.IsRemoved(),
 		Topic:          p.Topic.ClientName(),
 		Log:            p.LogID(),
@@ -81,7 +81,7 @@ func glanceOf(p *local.Partition) Glance {
 		LastStable:     p.LastStable(),
 		View:           p.View,
 		Dir:            p.Dir,
-		Damage:         p.OfflineErr,
+		Corruption:     p.OfflineErr,
 		Repairing:      p.IsRepairing(),
 		Leader:         p.Replica.Leader(),
 		PartitionEpoch: p.Replica.PartitionEpoch(),
@@ -117,9 +117,9 @@ type DelayedFetch struct {
 
 // DelayedFetchPartition is one partition that a fetch waits for.
 type DelayedFetchPartition struct {
-	session.Ask      // the fetch parameters: offset, size limit and epochs
-	Here        bool // the broker has a replica, which Glance describes
-	Glance      Glance
+	session.FetchParams      // the fetch parameters: offset, size limit and epochs
+	Here                bool // the broker has a replica, which Summary describes
+	Summary             Summary
 }
 
 // DelayedFetches calls visit for each consumer fetch that is delayed for data. Its partitions are
@@ -137,10 +137,10 @@ func (t *Table) DelayedFetches(visit func(DelayedFetch)) {
 				Follower:      pending.mayReadFollower,
 			}
 			for e := range pending.session.Entries() {
-				part := DelayedFetchPartition{Ask: e.Ask}
+				part := DelayedFetchPartition{FetchParams: e.FetchParams}
 				if p, err := t.reader.findByEntry(e, pending.version); err == nil {
 					part.Here = true
-					part.Glance = glanceOf(p)
+					part.Summary = summaryOf(p)
 				}
 				delayed.For = append(delayed.For, part)
 			}
@@ -155,7 +155,7 @@ func (t *Table) Status() []Status {
 	out := slices.Grow([]Status(nil), len(partitions))
 	for _, p := range partitions {
 		st := Status{
-			Glance:       glanceOf(p),
+			Summary:      summaryOf(p),
 			Producers:    p.Producers.Len(),
 			ProducerHash: p.Producers.Hash(p.Replica.OnDisk()),
 			Parked:       len(t.fetches.bySession),
@@ -174,7 +174,7 @@ type StateCounts struct {
 	UnderMinISR     int // led, and rejecting acks=all
 	Unsettled       int // led, but not served to consumers until the high watermark covers the earlier epochs
 	Leaderless      int
-	Damaged         int // offline because the log is corrupt
+	Corrupt         int // offline because the log is corrupt
 }
 
 // CountStates visits every partition.
@@ -187,7 +187,7 @@ func (t *Table) CountStates() (c StateCounts) {
 		countIf(&c.UnderMinISR, r.UnderMinISR())
 		countIf(&c.Unsettled, r.Leading() && !r.HighWatermarkCurrent())
 		countIf(&c.Leaderless, r.Leader() == metadata.NoNode)
-		countIf(&c.Damaged, p.OfflineErr != nil)
+		countIf(&c.Corrupt, p.OfflineErr != nil)
 	}
 	return c
 }

@@ -39,7 +39,7 @@ func TestAnISRCountsWhenTheMetadataHaveIt(t *testing.T) {
 	if len(leader.proposals) != 1 || len(leader.proposals[0].ISR) != 1 {
 		t.Fatalf("proposals %v", leader.proposals)
 	}
-	var out Out
+	var out Output
 	leader.table.HandleISROutcome(leader.proposals[0], nil, c.at, &out)
 	if hw := c.highWatermark(1); hw != 0 {
 		t.Fatalf("high watermark %d: it has committed without node 2", hw)
@@ -68,7 +68,7 @@ func TestEndOfQuorumCommitAppliesBeforeTheNextAssignment(t *testing.T) {
 			Topic: topic.ID, Leader: 1, Replicas: nodes{1, 2, 3}, ISR: nodes{1, 2, 3}, Quorum: metadata.QuorumCommit{MaxBehind: 1, Leader: 1, NextLeader: 1},
 		}
 		c.setImage(leader, state)
-		var out Out
+		var out Output
 		leader.table.Assign(Assignment{Topic: topic, Partition: &state, MinISR: 2}, nil, c.at, &out)
 		topic.Config.QuorumCommit = quorum
 		leader.table.Configure(topic.Name, topic.Config, c.at, &out)

@@ -20,7 +20,7 @@ type isrManager struct {
 }
 
 // Progress takes a follower's report of its synced offsets.
-func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment, out *Out) {
+func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at EventTime, out *Output) {
 	for i := range report.Partitions {
 		progress := &report.Partitions[i]
 		p := t.catalog.Partition(storage.LogID{Topic: progress.Topic, Partition: progress.Index})
@@ -29,7 +29,7 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 		}
 		before := observeState(p)
 		oldStart := reportedStart(p, from)
-		var replicaOut replica.Out
+		var replicaOut replica.Output
 		accepted := p.Replica.HandleProgress(replica.Report{
 			Node: from, BrokerEpoch: report.BrokerEpoch, LeaderEpoch: progress.LeaderEpoch, Durable: progress.Durable, LogStart: progress.LogStart,
 			Tiered: p.HasObjects(),
@@ -46,13 +46,13 @@ func (t *Table) Progress(from metadata.NodeID, report *wire.Progress, at Moment,
 
 // HandleISROutcome takes the outcome of a proposal and reports whether the controller
 // rejected it.
-func (t *Table) HandleISROutcome(proposal ISRProposal, err error, at Moment, out *Out) (rejected bool) {
+func (t *Table) HandleISROutcome(proposal ISRProposal, err error, at EventTime, out *Output) (rejected bool) {
 	p := t.catalog.Partition(proposal.Log)
 	if p == nil {
 		return false
 	}
 	before := observeState(p)
-	var replicaOut replica.Out
+	var replicaOut replica.Output
 	outcome := decisionOf(err)
 	proposed := &replica.Proposal{LeaderEpoch: proposal.LeaderEpoch, Epoch: proposal.PartitionEpoch}
 	p.Replica.HandleProposalOutcome(proposed, outcome, t.catalog.NodeFor(p), at.Now, &replicaOut)
@@ -75,7 +75,7 @@ func decisionOf(err error) replica.ProposalOutcome {
 	return replica.ProposalUnanswered
 }
 
-func (im *isrManager) propose(p *local.Partition, proposal *replica.Proposal, out *Out) {
+func (im *isrManager) propose(p *local.Partition, proposal *replica.Proposal, out *Output) {
 	isr := make([]BrokerState, len(proposal.ISR))
 	for i, m := range proposal.ISR {
 		isr[i] = BrokerState{Node: m.Node, Epoch: m.Epoch}
@@ -112,7 +112,7 @@ func (im *isrManager) schedule(p *local.Partition) {
 	}
 }
 
-func (im *isrManager) wakeDue(at Moment, out *Out) {
+func (im *isrManager) wakeDue(at EventTime, out *Output) {
 	for {
 		p, ok := im.timers.PopDue(at.Now)
 		if !ok {
@@ -127,9 +127,9 @@ func (im *isrManager) wakeDue(at Moment, out *Out) {
 }
 
 // wakeReplica lets a replica act on the passage of time or a change of brokers.
-func (im *isrManager) wakeReplica(p *local.Partition, at Moment, out *Out) {
+func (im *isrManager) wakeReplica(p *local.Partition, at EventTime, out *Output) {
 	before := observeState(p)
-	var replicaOut replica.Out
+	var replicaOut replica.Output
 	resumed := p.Replica.Wake(im.NodeFor(p), at.Now, &replicaOut)
 	im.table.applyReplicaOutput(p, before, &replicaOut, at, out)
 	if resumed {

@@ -11,7 +11,7 @@ import (
 )
 
 func init() {
-	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at Moment, out *Out) {
+	handlers.Register(api.LeaderCheck, func(t *Table, _ wire.Caller, r *wire.Request, at EventTime, out *Output) {
 		switch check := r.Body.(*wire.LeaderCheck); {
 		case len(check.Partitions) == 0:
 			t.isolation.handleNotice(check, at.Now, out)
@@ -25,7 +25,7 @@ func init() {
 
 // sendChecks sends the checks that are due for the partitions of the waiting requests, and sets c.checkAt to when it
 // must run again. Each replica gets one message, in which a partition appears once.
-func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
+func (c *confirmer) sendChecks(now clock.Instant, out *Output) {
 	checks := checkBatch{}
 	seen := map[*local.Partition]bool{}
 	c.checkAt = now.Add(checkRetryInterval)
@@ -55,7 +55,7 @@ func (c *confirmer) sendChecks(now clock.Instant, out *Out) {
 type checkBatch map[metadata.NodeID]*wire.LeaderCheck
 
 // add asks the electable replicas of a partition.
-func (b checkBatch) add(p *local.Partition, self *replica.Node, now clock.Instant, out *Out) {
+func (b checkBatch) add(p *local.Partition, self *replica.Node, now clock.Instant, out *Output) {
 	eachElectable(p, func(node metadata.NodeID) {
 		if b[node] == nil {
 			b[node] = &wire.LeaderCheck{Node: self.Self, BrokerEpoch: self.Epoch, SentAt: int64(now)}
@@ -67,7 +67,7 @@ func (b checkBatch) add(p *local.Partition, self *replica.Node, now clock.Instan
 
 // handleCheck confirms the partitions that have no newer leader epoch here. A restart cannot make this broker
 // forget an epoch: it opens its partitions only once its metadata is as recent as before.
-func (c *confirmer) handleCheck(check *wire.LeaderCheck, out *Out) {
+func (c *confirmer) handleCheck(check *wire.LeaderCheck, out *Output) {
 	reply := &wire.LeaderCheck{Node: c.Node.Self, Reply: true, BrokerEpoch: check.BrokerEpoch, SentAt: check.SentAt}
 	for _, part := range check.Partitions {
 		if p := c.Partition(part.Log); p != nil && p.Replica.Epoch() <= part.LeaderEpoch {
@@ -80,7 +80,7 @@ func (c *confirmer) handleCheck(check *wire.LeaderCheck, out *Out) {
 }
 
 // handleReply records a replica's confirmations and resumes the requests that waited for them.
-func (c *confirmer) handleReply(reply *wire.LeaderCheck, at Moment, out *Out) {
+func (c *confirmer) handleReply(reply *wire.LeaderCheck, at EventTime, out *Output) {
 	if reply.BrokerEpoch != c.Node.Epoch {
 		return
 	}

@@ -95,12 +95,12 @@ type offsetLookup struct {
 }
 
 // ListOffsets handles a ListOffsets request.
-func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (t *Table) ListOffsets(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	t.listOffsets.handle(c, req, at, out)
 }
 
 // handle resolves the request once its partitions are confirmed.
-func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	list := &pendingListOffsets{caller: c, body: req.Body.(*kmsg.ListOffsetsRequest), arrived: at.Now, pendingJobs: 1}
 	var partitions []*local.Partition
 	for _, reqTopic := range list.body.Topics {
@@ -108,11 +108,11 @@ func (h *listOffsetsHandler) handle(c wire.Caller, req *wire.Request, at Moment,
 			partitions = append(partitions, h.FindLeader(reqTopic.Topic, reqTopic.Partitions[i].Partition))
 		}
 	}
-	h.confirmer.await(partitions, at, out, func(at Moment, out *Out) { h.resolve(list, at, out) })
+	h.confirmer.await(partitions, at, out, func(at EventTime, out *Output) { h.resolve(list, at, out) })
 }
 
 // resolve fills in the response, and submits jobs for lookups by timestamp.
-func (h *listOffsetsHandler) resolve(list *pendingListOffsets, at Moment, out *Out) {
+func (h *listOffsetsHandler) resolve(list *pendingListOffsets, at EventTime, out *Output) {
 	list.resp.Default()
 	list.resp.SetVersion(list.body.Version)
 	// counts has the occurrences of each partition in the request, and is set to 0 once it has its result.
@@ -162,7 +162,7 @@ func (l *pendingListOffsets) errorForVersion(err error) error {
 // is left unchanged has offset and timestamp -1, which means that nothing was found.
 func (h *listOffsetsHandler) resolvePartition(
 	list *pendingListOffsets, entry *kmsg.ListOffsetsResponseTopicPartition, name string,
-	requested *kmsg.ListOffsetsRequestTopicPartition, at Moment, out *Out,
+	requested *kmsg.ListOffsetsRequestTopicPartition, at EventTime, out *Output,
 ) error {
 	if !supportsTimestamp(list.body.Version, requested.Timestamp) {
 		return fmt.Errorf("%w: timestamp %d in version %d", wire.ErrUnsupportedVersion, requested.Timestamp, list.body.Version)
@@ -247,7 +247,7 @@ func resolveOnFollower(p *local.Partition, timestamp int64, entry *kmsg.ListOffs
 
 // startSearch starts a search by timestamp, for which the request then waits. A tiered partition is searched in both
 // tiers, and any other by lookupJob alone.
-func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Lookup, at Moment, out *Out) {
+func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Lookup, at EventTime, out *Output) {
 	if lookup.partition.IsTiered() {
 		goal := firstAtTimestamp
 		if lookupJob.Latest {
@@ -256,7 +256,7 @@ func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Look
 		h.remoteLookups.start(lookup, goal, lookupJob.Timestamp, lookupJob.Limit, at, out)
 		return
 	}
-	lookupJob.Ticket = h.Events.Await(func(res job.Result, at Moment, out *Out) {
+	lookupJob.Ticket = h.Events.Await(func(res job.Result, at EventTime, out *Output) {
 		h.repairer.ReadFailed(lookup.partition, res.Err, at, out)
 		lookup.complete(res.Found, res.Err, out)
 	})
@@ -264,7 +264,7 @@ func (h *listOffsetsHandler) startSearch(lookup offsetLookup, lookupJob job.Look
 	out.Jobs = append(out.Jobs, lookupJob)
 }
 
-func (l offsetLookup) complete(found storage.TimestampOffset, err error, out *Out) {
+func (l offsetLookup) complete(found storage.TimestampOffset, err error, out *Output) {
 	switch {
 	case err != nil:
 		l.entry.ErrorCode = wire.Code(err)
@@ -288,7 +288,7 @@ func epochAt(p *local.Partition, offset record.Offset) record.LeaderEpoch {
 }
 
 // finishJob counts a finished lookup and responds after the last.
-func (l *pendingListOffsets) finishJob(out *Out) {
+func (l *pendingListOffsets) finishJob(out *Output) {
 	l.pendingJobs--
 	if l.pendingJobs == 0 {
 		sendReply(l.caller, wire.Response{Body: &l.resp}, out)

@@ -38,18 +38,18 @@ type localIO struct {
 }
 
 // AppendLocal appends a batch or a transaction marker regardless of the topic's
-// limits. Its result appears in Out.Appended when it has been committed or has
+// limits. Its result appears in Output.Appended when it has been committed or has
 // failed; there is no timeout.
-func (t *Table) AppendLocal(a LocalAppend, at Moment, out *Out) {
+func (t *Table) AppendLocal(a LocalAppend, at EventTime, out *Output) {
 	if err := t.localIO.append(a, at, out); err != nil {
 		out.Appended = append(out.Appended, AppendResult{ID: a.ID, Base: -1, Err: err})
 	}
 }
 
 // ReadLocal locates batches without waiting for new ones. Its result appears in
-// Out.Reads, at once or after a job. It may be stale, because the read does not check that this broker still
+// Output.Reads, at once or after a job. It may be stale, because the read does not check that this broker still
 // leads; Confirm does that.
-func (t *Table) ReadLocal(r LocalRead, at Moment, out *Out) { t.localIO.read(r, at, out) }
+func (t *Table) ReadLocal(r LocalRead, at EventTime, out *Output) { t.localIO.read(r, at, out) }
 
 // writable returns a partition that accepts the broker's own appends.
 func (l *localIO) writable(topic string, index int32) (*local.Partition, error) {
@@ -61,7 +61,7 @@ func (l *localIO) writable(topic string, index int32) (*local.Partition, error) 
 	return p, cmp.Or(checkWritable(p, acksAll), l.disk.checkProduce(p, internal))
 }
 
-func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
+func (l *localIO) append(a LocalAppend, at EventTime, out *Output) error {
 	p, err := l.writable(a.Topic, a.Partition)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (l *localIO) append(a LocalAppend, at Moment, out *Out) error {
 	return nil
 }
 
-func (l *localIO) read(r LocalRead, at Moment, out *Out) {
+func (l *localIO) read(r LocalRead, at EventTime, out *Output) {
 	p, err := l.Find(r.Topic, r.Partition)
 	if err == nil && p.Suspended() {
 		err = errSuspended
@@ -89,7 +89,7 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 	}
 	// An arrival time of -1 precedes every lease, so the read does not wait for leadership to be confirmed.
 	var check readResult
-	position := session.Entry{Ask: session.Ask{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
+	position := session.Entry{FetchParams: session.FetchParams{Offset: r.From, LeaderEpoch: r.Epoch, LastFetchedEpoch: record.NoEpoch}}
 	err = l.reader.checkConsumer(p, &position, &fetchParams{arrived: -1}, &check, at)
 	result := ReadResult{
 		ID: r.ID, Err: cmp.Or(err, check.blockedErr),
@@ -105,7 +105,7 @@ func (l *localIO) read(r LocalRead, at Moment, out *Out) {
 		return
 	}
 	pending := result // a copy, so that result stays on the stack
-	ticket := l.Events.Await(func(res job.Result, at Moment, out *Out) {
+	ticket := l.Events.Await(func(res job.Result, at EventTime, out *Output) {
 		l.repairer.ReadFailed(p, res.Err, at, out)
 		pending.Region, pending.Err = res.Region, res.Err
 		out.Reads = append(out.Reads, pending)

@@ -37,7 +37,7 @@ type logStartJobs struct {
 // advanceStart submits a job that advances the log start offset to start, unless the log or an outstanding
 // job has reached that offset. It skips a log that is offline or being truncated. The leader's next fetch
 // response tells a follower the offset again.
-func (dm *deletionManager) advanceStart(p *local.Partition, start record.Offset, out *Out) {
+func (dm *deletionManager) advanceStart(p *local.Partition, start record.Offset, out *Output) {
 	inFlight := dm.startJobs[p]
 	if start <= max(p.Replica.LogStart(), inFlight.to) || p.OfflineErr != nil || p.Truncating {
 		return
@@ -47,7 +47,7 @@ func (dm *deletionManager) advanceStart(p *local.Partition, start record.Offset,
 }
 
 // deleteBelow makes a leader delete the records below start, in both tiers.
-func (dm *deletionManager) deleteBelow(p *local.Partition, start record.Offset, out *Out) {
+func (dm *deletionManager) deleteBelow(p *local.Partition, start record.Offset, out *Output) {
 	if p.IsTiered() {
 		dm.table.tier.DeleteBelow(p.LogID(), start)
 		return
@@ -57,7 +57,7 @@ func (dm *deletionManager) deleteBelow(p *local.Partition, start record.Offset, 
 
 // followLeaderStart makes a follower adopt its leader's log start offset. It goes no further than the follower's
 // own high watermark, so that the log start offset never exceeds that.
-func (dm *deletionManager) followLeaderStart(p *local.Partition, out *Out) {
+func (dm *deletionManager) followLeaderStart(p *local.Partition, out *Output) {
 	if r := &p.Replica; r.Following() && (dm.table.rescues.keeps(p, p.LeaderLogStart) || dm.table.rescues.retains(p)) {
 		dm.advanceStart(p, min(p.LeaderLogStart, r.HighWatermark(), p.RemoteLog().Start), out)
 	} else if r.Following() {
@@ -65,7 +65,7 @@ func (dm *deletionManager) followLeaderStart(p *local.Partition, out *Out) {
 	}
 }
 
-func (dm *deletionManager) jobDone(res job.Result, at Moment, out *Out) {
+func (dm *deletionManager) jobDone(res job.Result, at EventTime, out *Output) {
 	j := res.Job.(job.RaiseStart)
 	p := dm.PartitionForResult(res.Dir, j.Log)
 	if p == nil {

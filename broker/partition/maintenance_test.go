@@ -71,7 +71,7 @@ func TestReadErrorAtStartupSuspendsCompaction(t *testing.T) {
 		s := newSingle(t)
 		s.produce("key", record.Options{})
 		rec := s.start()
-		rec.Damage, rec.Unread = &storage.DamageError{}, readError
+		rec.Corruption, rec.Unread = &storage.CorruptionError{}, readError
 		s.assign(rec)
 		if got := !s.table.catalog.Dirs[0].FileRemovalBlocked(); got == readError {
 			t.Errorf("read error: %t, compaction allowed: %t", readError, got)
@@ -95,7 +95,7 @@ func TestPackingDoesNotReplaceTheSnapshotOfAnOfflineLog(t *testing.T) {
 		}
 		rec := s.start()
 		if corrupt {
-			rec.Damage = &storage.DamageError{}
+			rec.Corruption = &storage.CorruptionError{}
 		}
 		s.assign(rec)
 		s.wait(1000)
@@ -128,7 +128,7 @@ func TestWhatSuspendsCompaction(t *testing.T) {
 	}{
 		"nothing":      {func(*single) {}, true},
 		"upgrade hold": {func(s *single) { s.partition().Topic.Config.CompactionHeld = true }, false},
-		"offline log":  {func(s *single) { s.partition().OfflineErr = &storage.DamageError{} }, false},
+		"offline log":  {func(s *single) { s.partition().OfflineErr = &storage.CorruptionError{} }, false},
 		"shutdown":     {func(s *single) { s.table.Drain(s.at, &s.out) }, false},
 		"disabled cleaner": {func(s *single) {
 			settings, err := metadata.NewBrokerConfig(configs("log.cleaner.enable=false", "log.cleaner.backoff.ms=100"))

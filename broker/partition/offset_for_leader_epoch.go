@@ -17,7 +17,7 @@ import (
 )
 
 // OffsetForLeaderEpoch handles an OffsetForLeaderEpoch request.
-func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Out) {
+func (t *Table) OffsetForLeaderEpoch(c wire.Caller, req *wire.Request, out *Output) {
 	body := req.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.SetVersion(body.Version)

@@ -28,7 +28,7 @@ type story struct {
 	disk  *simdisk.Disk
 	jobs  *job.Holder
 	table *Table
-	at    Moment
+	at    EventTime
 	queue []job.Job
 	reqs  uint64
 	sb    strings.Builder
@@ -37,7 +37,7 @@ type story struct {
 }
 
 func newStory(t *testing.T) *story {
-	s := &story{t: t, disk: simdisk.New(), at: Moment{Wall: 1_000_000}}
+	s := &story{t: t, disk: simdisk.New(), at: EventTime{Wall: 1_000_000}}
 	s.start()
 	return s
 }
@@ -73,7 +73,7 @@ func (s *story) open(name string, configs []metadata.Config, rec *storage.Recove
 			}
 		}
 	}
-	var out Out
+	var out Output
 	s.table.SetBrokers(1, 1, []BrokerInfo{{Node: 1, Epoch: 1, Active: true}}, s.at, &out)
 	s.table.Lease(clock.Never, s.at, &out)
 	s.table.Assign(Assignment{Topic: top, MinISR: 1, Partition: &metadata.Partition{
@@ -83,7 +83,7 @@ func (s *story) open(name string, configs []metadata.Config, rec *storage.Recove
 }
 
 // act prints what was decided and queues its jobs.
-func (s *story) act(out Out) {
+func (s *story) act(out Output) {
 	for _, j := range out.Jobs {
 		fmt.Fprintf(&s.sb, "job %v\n", j)
 		s.queue = append(s.queue, j)
@@ -94,7 +94,7 @@ func (s *story) act(out Out) {
 			s.session = f.SessionID
 		}
 	}
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		fmt.Fprintf(&s.sb, "line: %s\n", l.Text)
 	}
 }
@@ -183,7 +183,7 @@ func (s *story) produce(topic string, acks int16, b record.Batch) {
 	rt.Partitions = append(rt.Partitions, kmsg.NewProduceRequestTopicPartition())
 	req.Topics = append(req.Topics, rt)
 	facts, sizes, err := codec.Validate(b, 1<<20)
-	var out Out
+	var out Output
 	s.table.Produce(s.caller(), &wire.Request{Body: req, Produce: []wire.ProduceEntry{{Batch: b, Facts: facts, Sizes: sizes, Err: err}}}, s.at, &out)
 	s.act(out)
 }
@@ -199,18 +199,18 @@ func (s *story) fetch(offset int64, wait, minBytes, maxBytes, eachMaxBytes int32
 		rt.Partitions = append(rt.Partitions, p)
 		req.Topics = append(req.Topics, rt)
 	}
-	var out Out
+	var out Output
 	s.table.Fetch(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 	s.act(out)
 }
 
-// run does the first n jobs, as one run of a lane.
+// run does the first n jobs, as one run of a queue.
 func (s *story) run(n int) {
 	n = min(n, len(s.queue))
 	jobs := s.queue[:n:n]
 	s.queue = s.queue[n:]
 	for _, res := range job.Run(s.jobs, jobs) {
-		var out Out
+		var out Output
 		s.table.Done(res, s.at, &out)
 		s.act(out)
 	}
@@ -249,12 +249,12 @@ func (s *story) command(d *datadriven.TestData) {
 		}
 		s.open(topic, configs, nil)
 	case "close":
-		var out Out
+		var out Output
 		s.table.Drop(storage.LogID{Topic: topicID(topic)}, true, metadata.ErrUnknownTopic, s.at, &out)
 		s.act(out)
 	case "delete":
 		s.table.TopicDeleted(topic)
-		var out Out
+		var out Output
 		s.table.Drop(storage.LogID{Topic: topicID(topic)}, true, metadata.ErrUnknownTopic, s.at, &out)
 		s.act(out)
 	case "restart":
@@ -291,7 +291,7 @@ func (s *story) command(d *datadriven.TestData) {
 		p.Timestamp = num("timestamp", -1)
 		rt.Partitions = slices.Repeat(append(rt.Partitions, p), int(num("times", 1)))
 		req.Topics = append(req.Topics, rt)
-		var out Out
+		var out Output
 		s.table.ListOffsets(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 		s.act(out)
 	case "epoch-end":
@@ -303,11 +303,11 @@ func (s *story) command(d *datadriven.TestData) {
 		p.LeaderEpoch, p.CurrentLeaderEpoch = int32(num("epoch", 0)), int32(num("current", -1))
 		rt.Partitions = append(rt.Partitions, p)
 		req.Topics = append(req.Topics, rt)
-		var out Out
+		var out Output
 		s.table.OffsetForLeaderEpoch(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, &out)
 		s.act(out)
 	case "drain":
-		var out Out
+		var out Output
 		s.table.Drain(s.at, &out)
 		s.act(out)
 	case "run":
@@ -329,13 +329,13 @@ func (s *story) command(d *datadriven.TestData) {
 		ms := num("ms", 0)
 		s.at.Now += clock.Instant(time.Duration(ms) * time.Millisecond)
 		s.at.Wall += record.Timestamp(ms)
-		var out Out
+		var out Output
 		s.table.Wake(s.at, &out)
 		s.act(out)
 	case "fetch-limit":
 		s.table.cfg.FetchMaxBytes = num("bytes", 0)
 	case "hang-up":
-		var out Out
+		var out Output
 		s.table.ConnClosed(1, &out)
 		s.act(out)
 	case "session":

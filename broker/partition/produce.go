@@ -134,14 +134,14 @@ type produceSlot struct {
 }
 
 // Produce handles a Produce request.
-func (t *Table) Produce(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (t *Table) Produce(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	t.Stats.ProduceRequests++
 	t.produces.handle(c, req, at, out)
 }
 
 // handle starts the append of each partition's batch. It responds if all have a result by then, and otherwise
 // adds the request to pending. The request starts with one pin, which keeps its bytes until handle returns.
-func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out *Out) {
+func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at EventTime, out *Output) {
 	body := req.Body.(*kmsg.ProduceRequest)
 	r := &pendingProduce{
 		caller: c, listener: req.Listener, acks: acks(body.Acks), internal: req.Own, pins: 1, arrived: at.Now,
@@ -188,7 +188,7 @@ func (h *produceHandler) handle(c wire.Caller, req *wire.Request, at Moment, out
 }
 
 // addPending adds a request to those that are checked for timeouts.
-func (h *produceHandler) addPending(r *pendingProduce, at Moment) {
+func (h *produceHandler) addPending(r *pendingProduce, at EventTime) {
 	// Drop the completed requests at the end of the list, so that it stays short between sweeps.
 	for n := len(h.pending); n > 0 && h.pending[n-1].completed; n-- {
 		h.pending = slices.Delete(h.pending, n-1, n)
@@ -214,7 +214,7 @@ func (h *produceHandler) nameOf(reqTopic *kmsg.ProduceRequestTopic, version int1
 // acknowledged or rejected. data.Err is an error that decoding or authorization has already found. tags are those of the
 // partition in body.
 func (h *produceHandler) append(
-	slot produceSlot, topicID metadata.TopicID, data wire.ProduceEntry, body *kmsg.ProduceRequest, tags *kmsg.Tags, at Moment, out *Out,
+	slot produceSlot, topicID metadata.TopicID, data wire.ProduceEntry, body *kmsg.ProduceRequest, tags *kmsg.Tags, at EventTime, out *Output,
 ) (err error) {
 	t, r := h.table, slot.request
 	if errors.Is(data.Err, wire.ErrTopicAuthorization) || errors.Is(data.Err, wire.ErrTransactionalIDAuthorization) {
@@ -269,7 +269,7 @@ func (h *produceHandler) append(
 }
 
 // resumeQueued appends a batch that was held back for recompression or verification, or fails it.
-func (h *produceHandler) resumeQueued(p *local.Partition, b queuedBatch, verified bool, at Moment, out *Out) {
+func (h *produceHandler) resumeQueued(p *local.Partition, b queuedBatch, verified bool, at EventTime, out *Output) {
 	if err := h.appendTo(p, b.slot, b.ProduceEntry, verified, at, out); err != nil {
 		h.fail(b, err, out)
 	}
@@ -277,14 +277,14 @@ func (h *produceHandler) resumeQueued(p *local.Partition, b queuedBatch, verifie
 
 // rejectQueued rejects a batch that was held back. It records the rejection in the producer state, so that the
 // producer's pipelined batches cannot overtake it.
-func (h *produceHandler) rejectQueued(p *local.Partition, b queuedBatch, err error, at Moment, out *Out) {
+func (h *produceHandler) rejectQueued(p *local.Partition, b queuedBatch, err error, at EventTime, out *Output) {
 	p.Producers.RecordRejection(b.slot.request.describe(b.Batch), at.Now)
 	h.fail(b, err, out)
 }
 
 // appendTo checks a well-formed batch against the topic's limits and the producer state, and appends it.
 // verified means that the transaction coordinator has confirmed that it may open a transaction.
-func (h *produceHandler) appendTo(p *local.Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at Moment, out *Out) error {
+func (h *produceHandler) appendTo(p *local.Partition, slot produceSlot, data wire.ProduceEntry, verified bool, at EventTime, out *Output) error {
 	t, r := h.table, slot.request
 	info := r.describe(data.Batch)
 	if queued := t.verifier.enqueue(p, queuedBatch{slot, data}); queued {

@@ -23,7 +23,7 @@ const sweepInterval = 200 * time.Millisecond
 // timeout bounds only the wait for followers, so a timeout of zero is valid.
 const minLocalWait = time.Second
 
-func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err error, out *Out) {
+func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err error, out *Output) {
 	r := slot.request
 	switch {
 	case r.completed:
@@ -43,9 +43,9 @@ func (h *produceHandler) appendDone(slot produceSlot, base record.Offset, err er
 // rejectOnceConfirmed fails a batch with the sequence error err, but first waits for proof that this broker is still
 // the leader. Without that proof, another leader may have the batches that are missing here, and the producer gets the
 // retriable NOT_LEADER_OR_FOLLOWER instead.
-func (h *produceHandler) rejectOnceConfirmed(p *local.Partition, slot produceSlot, err error, at Moment, out *Out) {
+func (h *produceHandler) rejectOnceConfirmed(p *local.Partition, slot produceSlot, err error, at EventTime, out *Output) {
 	epoch := p.Replica.Epoch()
-	h.table.confirmer.await([]*local.Partition{p}, at, out, func(_ Moment, out *Out) {
+	h.table.confirmer.await([]*local.Partition{p}, at, out, func(_ EventTime, out *Output) {
 		if p.Replica.CheckLeader(epoch) != nil || !h.table.confirmer.confirmedSince(p, at.Now) {
 			err = fmt.Errorf("%w, and %v", errNoLease, err)
 		}
@@ -55,7 +55,7 @@ func (h *produceHandler) rejectOnceConfirmed(p *local.Partition, slot produceSlo
 
 // fail rejects a batch, unless its request has timed out. If the batch has invalid records, a job first finds
 // them, so that the response can name them.
-func (h *produceHandler) fail(b queuedBatch, err error, out *Out) {
+func (h *produceHandler) fail(b queuedBatch, err error, out *Output) {
 	r := b.slot.request
 	if r.completed {
 		return
@@ -98,7 +98,7 @@ func reportsLogStart(code int16) bool {
 }
 
 // tryComplete responds once every partition has its result.
-func (r *pendingProduce) tryComplete(out *Out) {
+func (r *pendingProduce) tryComplete(out *Output) {
 	if r.remaining > 0 || r.completed {
 		return
 	}
@@ -126,7 +126,7 @@ func (s produceSlot) pin() {
 	}
 }
 
-func (h *produceHandler) unpin(pin batchPin, out *Out) {
+func (h *produceHandler) unpin(pin batchPin, out *Output) {
 	pin.request.unpin(out)
 	if pin.memory != nil {
 		h.table.batchJobs.release(pin.memory, out)
@@ -135,7 +135,7 @@ func (h *produceHandler) unpin(pin batchPin, out *Out) {
 
 // unpin ends one pin of the request's bytes. After the last the host can free them, so
 // that a stalled follower holds up no other client.
-func (r *pendingProduce) unpin(out *Out) {
+func (r *pendingProduce) unpin(out *Output) {
 	r.pins--
 	if r.pins == 0 && !r.completed {
 		out.Released = append(out.Released, r.caller)
@@ -149,7 +149,7 @@ func (r *pendingProduce) expired(now clock.Instant) bool {
 }
 
 // expire fails the requests whose deadline has passed and forgets completed ones.
-func (h *produceHandler) expire(at Moment, out *Out) {
+func (h *produceHandler) expire(at EventTime, out *Output) {
 	for _, r := range h.pending {
 		if !r.completed && r.expired(at.Now) {
 			assert.Reached("partition: produce timed out")
@@ -189,7 +189,7 @@ func lacksResult(entry *kmsg.ProduceResponseTopicPartition) bool {
 }
 
 // timeOut fails the partitions of a request that have no result.
-func (h *produceHandler) timeOut(r *pendingProduce, out *Out) {
+func (h *produceHandler) timeOut(r *pendingProduce, out *Output) {
 	for _, respTopic := range r.resp.Topics {
 		for i := range respTopic.Partitions {
 			if entry := &respTopic.Partitions[i]; lacksResult(entry) {

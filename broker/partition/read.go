@@ -104,7 +104,7 @@ const (
 
 // read finds up to maxBytes, but at least one batch, for e, which is one partition of a fetch session. It
 // also subscribes e to the partition's changes.
-func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at Moment, out *Out) (res readResult) {
+func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at EventTime, out *Output) (res readResult) {
 	pr.Stats.FetchLooks++
 	p, err := pr.findByEntry(e, params.version)
 	if p == nil && params.peer != wire.NoPeer { // followers replicate the trash too
@@ -151,7 +151,7 @@ func (pr *reader) read(e *session.Entry, params *fetchParams, maxBytes int64, at
 		return res
 	}
 	if params.peer != wire.NoPeer {
-		if pr.table.throttles.delaysSend(p, params.peer, &e.Ask, at.Now) ||
+		if pr.table.throttles.delaysSend(p, params.peer, &e.FetchParams, at.Now) ||
 			pr.table.copies.delays(p, params.peer, e.Offset, res.highWatermark, at.Now) {
 			return res
 		}
@@ -202,7 +202,7 @@ func (pr *reader) readLocal(p *local.Partition, e *session.Entry, params *fetchP
 
 // checkFollower validates a follower's position and sets its limit.
 func (pr *reader) checkFollower(
-	p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment, out *Out,
+	p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at EventTime, out *Output,
 ) error {
 	r := &p.Replica
 	if e.LeaderEpoch == record.NoEpoch {
@@ -249,8 +249,8 @@ func (pr *reader) checkFollower(
 
 // handleCorruptFollower takes a fetch by which a follower reports that its log is corrupt. OFFSET_OUT_OF_RANGE allows
 // it to discard the log, so the fetch waits until the follower has left the ISR and ELR.
-func (pr *reader) handleCorruptFollower(p *local.Partition, params *fetchParams, res *readResult, at Moment, out *Out) error {
-	var replicaOut replica.Out
+func (pr *reader) handleCorruptFollower(p *local.Partition, params *fetchParams, res *readResult, at EventTime, out *Output) error {
+	var replicaOut replica.Output
 	mayDiscardLog := p.Replica.HandleCorruptLog(params.peer, params.brokerEpoch, pr.NodeFor(p), at.Now, &replicaOut)
 	if replicaOut.Propose != nil {
 		pr.table.isr.propose(p, replicaOut.Propose, out)
@@ -280,7 +280,7 @@ func (res *readResult) setDivergence(d replica.Divergence) {
 }
 
 // checkConsumer validates a consumer's position and sets its limit.
-func (pr *reader) checkConsumer(p *local.Partition, e *session.Entry, params *fetchParams, res *readResult, at Moment) error {
+func (pr *reader) checkConsumer(p *local.Partition, e *session.Entry, params *fetchParams, res *readResult, at EventTime) error {
 	r := &p.Replica
 	if err := r.CheckEpoch(e.LeaderEpoch); err != nil {
 		return err

@@ -53,7 +53,7 @@ func storedCodec(c *metadata.TopicConfig, b record.Batch) int8 {
 
 // enqueue queues a produced batch if it needs another codec or schema validation, or if earlier batches of its
 // partition are queued. Otherwise it returns false, and the caller goes on with the batch.
-func (rc *recompressor) enqueue(p *local.Partition, slot produceSlot, data wire.ProduceEntry, at Moment, out *Out) bool {
+func (rc *recompressor) enqueue(p *local.Partition, slot produceSlot, data wire.ProduceEntry, at EventTime, out *Output) bool {
 	cfg, r := &p.Topic.Config, slot.request
 	target := storedCodec(cfg, data.Batch)
 	convert := target != data.Batch.Codec()
@@ -88,7 +88,7 @@ func (rc *recompressor) enqueue(p *local.Partition, slot produceSlot, data wire.
 }
 
 // startJob queues the job that converts data, the batch of b, to the target codec.
-func (rc *recompressor) startJob(p *local.Partition, b *recompression, data wire.ProduceEntry, target int8, out *Out) {
+func (rc *recompressor) startJob(p *local.Partition, b *recompression, data wire.ProduceEntry, target int8, out *Output) {
 	cfg := &p.Topic.Config
 	j := job.Recompress{
 		Ticket: rc.Events.NewTicket(), Batch: data.Batch, PayloadBytes: data.Sizes.PayloadBytes,
@@ -97,7 +97,7 @@ func (rc *recompressor) startJob(p *local.Partition, b *recompression, data wire
 	// Reserve memory for the output, estimated as the uncompressed size. Incompressible records grow
 	// slightly, so finish corrects the reservation.
 	b.slot.memory = &reservation{bytes: int64(min(record.HeaderSize+j.PayloadBytes, j.MaxBytes)), users: 1}
-	done := func(res job.Result, at Moment, out *Out) {
+	done := func(res job.Result, at EventTime, out *Output) {
 		rc.finish(b, j, res)
 		rc.advance(p, at, out)
 	}
@@ -125,7 +125,7 @@ func (rc *recompressor) finish(b *recompression, j job.Recompress, res job.Resul
 
 // advance appends or rejects the batches at the head of a partition's queue, up to the first that is still
 // being converted or validated.
-func (rc *recompressor) advance(p *local.Partition, at Moment, out *Out) {
+func (rc *recompressor) advance(p *local.Partition, at EventTime, out *Output) {
 	h := rc.produces
 	for {
 		queue := rc.queues[p]

@@ -34,7 +34,7 @@ func (e *invalidRecordsError) Unwrap() error { return e.first }
 // recordRules returns a topic's rules at the given time. They allow a timestamp that either the node's clock or the
 // cluster time allows. The former may be wrong, and the latter is behind while it ignores a clock's correction, or
 // if one of two clocks is slow.
-func recordRules(c *metadata.TopicConfig, at Moment) job.RecordRules {
+func recordRules(c *metadata.TopicConfig, at EventTime) job.RecordRules {
 	clusterTime := at.Wall - at.Skew
 	earlier, later := min(at.Wall, clusterTime), max(at.Wall, clusterTime)
 	rules := job.RecordRules{RequireKey: c.Compact, MinTimestamp: math.MinInt64, MaxTimestamp: math.MaxInt64}
@@ -70,7 +70,7 @@ func timestampError(rules job.RecordRules, t record.Timestamp) error {
 
 // rejectRecords starts a job that finds a batch's invalid records, and then rejects the batch in b.slot, its place in
 // the Produce response. As in Kafka, a bad timestamp takes precedence in the partition's error code.
-func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Out) {
+func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError, out *Output) {
 	t, r := h.table, b.slot.request
 	j := job.FindInvalid{
 		Ticket:       h.Events.NewTicket(),
@@ -82,7 +82,7 @@ func (h *produceHandler) rejectRecords(b queuedBatch, cause *invalidRecordsError
 	// The pin keeps the request's bytes during the job. The memory reservation of a recompressed batch is not kept,
 	// because jobs ahead of this one in the queue may be waiting for it.
 	r.pins++
-	done := func(res job.Result, _ Moment, out *Out) {
+	done := func(res job.Result, _ EventTime, out *Output) {
 		defer r.unpin(out)
 		if r.completed {
 			return

@@ -12,7 +12,7 @@ import (
 )
 
 // initFromLog initialises p from its last snapshot and the batches that were appended after it.
-func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at Moment, out *Out) {
+func (t *Table) initFromLog(p *local.Partition, rec *storage.RecoveredLog, at EventTime, out *Output) {
 	p.View = rec.View
 	if rec.HasWatermark {
 		p.Saves |= local.HasWatermark

@@ -25,10 +25,10 @@ func TestProduceIsReleasedOnceItWaitsOnlyForFollowers(t *testing.T) {
 	}{{acksAll, 1, 0}, {acksLeader, 0, 1}} {
 		c := newCluster(t)
 		c.do("assign leader=1 isr=1,2")
-		n, out := c.nodes[1], Out{}
+		n, out := c.nodes[1], Output{}
 		c.produce(n, int16(x.acks), record.NewBuilder().Append(1, nil, nil).Build(record.Options{}), &out)
 		flight, _ := job.Begin(n.jobs, out.Jobs)
-		for _, early := range flight.Early() {
+		for _, early := range flight.UnsyncedResults() {
 			n.table.Done(early, c.at, &out)
 		}
 		if len(out.Released) > 0 {

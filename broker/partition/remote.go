@@ -24,9 +24,9 @@ func (t *Table) Tier() *tier.Manager { return t.tier }
 
 // FlushTier collects the manager's output and acts on the part that concerns the table. The caller must run the object
 // store tasks in the result, and send its commit request to the controller.
-func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
+func (t *Table) FlushTier(at EventTime, out *Output) tier.Output {
 	tierOut := t.tier.Flush(at)
-	out.Lines = append(out.Lines, tierOut.Lines...)
+	out.LogEntries = append(out.LogEntries, tierOut.LogEntries...)
 	for _, d := range tierOut.DeleteLocal {
 		assert.Reached("partition: local records of a tiered partition deleted")
 		t.deletions.advanceStart(t.catalog.Partition(d.Log), d.Offset, out)
@@ -53,14 +53,14 @@ func (t *Table) FlushTier(at Moment, out *Out) tier.Out {
 }
 
 // RemoteLogChanged applies the image's remote log of a partition. SetImage must come first.
-func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
+func (t *Table) RemoteLogChanged(id storage.LogID, at EventTime, out *Output) {
 	p := t.catalog.Partition(id)
 	if p == nil {
 		return
 	}
 	t.loadRemoteLog(p)
 	t.leaderResets.recheck(p, at, out)
-	if p.Rare != nil { // a follower that retains records learns of a deletion only here
+	if p.Cold != nil { // a follower that retains records learns of a deletion only here
 		t.rescues.followLeaderStart(p, out)
 	}
 	t.fetches.notifyAll(p, at, out)
@@ -70,7 +70,7 @@ func (t *Table) RemoteLogChanged(id storage.LogID, at Moment, out *Out) {
 // loadRemoteLog caches the image's remote log.
 func (t *Table) loadRemoteLog(p *local.Partition) {
 	if remote := t.catalog.Image.RemoteLog(p.Topic.ID, p.Index); remote != nil {
-		p.EnsureRare().Remote = remote
+		p.EnsureCold().Remote = remote
 	}
 }
 
@@ -86,8 +86,8 @@ func (t *Table) localLog(id storage.LogID, epoch record.LeaderEpoch, now clock.I
 	}
 	log := t.replicaLog(p)
 	if !p.Replica.IsActiveLeader() {
-		log.Held = slices.Contains(t.leaderResets.waiting, p) && p.Rare.Hold.Held
-		log.Chosen = log.Held && p.Rare.Hold.Chosen
+		log.Held = slices.Contains(t.leaderResets.waiting, p) && p.Cold.Hold.Held
+		log.Chosen = log.Held && p.Cold.Hold.Chosen
 		return log, log.Held
 	}
 	log.Replicas = []tier.Replica{{Node: t.catalog.Node.Self, InSync: true, Start: log.Start}}
@@ -147,8 +147,8 @@ func (t *Table) checkTier(p *local.Partition) {
 	if !p.IsTiered() || !p.Replica.Leading() {
 		return
 	}
-	if rare := p.EnsureRare(); p.AppendedBytes >= rare.TierCheckBytes {
-		rare.TierCheckBytes = p.AppendedBytes + p.Topic.Config.SegmentBytes/checksPerSegment
+	if cold := p.EnsureCold(); p.AppendedBytes >= cold.TierCheckBytes {
+		cold.TierCheckBytes = p.AppendedBytes + p.Topic.Config.SegmentBytes/checksPerSegment
 		t.tier.Check(p.LogID())
 	}
 }
@@ -174,7 +174,7 @@ func (t *Table) skipLost(topic string, index int32, skip tier.Range) error {
 }
 
 // readRemote reads for a consumer whose offset is below the local log, from the chunk that holds it.
-func (pr *reader) readRemote(p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at Moment) {
+func (pr *reader) readRemote(p *local.Partition, e *session.Entry, params *fetchParams, maxBytes int64, res *readResult, at EventTime) {
 	const skipEmpty = true
 	source, err := pr.table.tier.Reader.Read(p.RemoteLog(), e.Offset, min(res.limit, p.Replica.LogStart()), skipEmpty, at.Now)
 	if errors.Is(err, tier.ErrPending) {

@@ -21,7 +21,7 @@ import (
 // startFollower runs on the leader, for a follower's fetch e. If the follower's log is empty and is to begin after the
 // partition's oldest record, it puts the starting point in res and returns true. maxBytes is the room left in the
 // response.
-func (pr *reader) startFollower(p *local.Partition, e *session.Entry, follower metadata.NodeID, maxBytes int64, res *readResult, at Moment) bool {
+func (pr *reader) startFollower(p *local.Partition, e *session.Entry, follower metadata.NodeID, maxBytes int64, res *readResult, at EventTime) bool {
 	// A follower sends NoEpoch if its log is empty and it has no starting point yet; see emptyLogEpoch.
 	if e.LastFetchedEpoch != record.NoEpoch || !p.HasObjects() {
 		return false
@@ -59,7 +59,7 @@ func contradictsRemoteLog(p *local.Partition) bool {
 }
 
 // startAt runs on the follower. It restarts an empty log at the starting point that the leader has sent.
-func (f *follower) startAt(p *local.Partition, start *wire.FollowerStart, at Moment, out *Out) {
+func (f *follower) startAt(p *local.Partition, start *wire.FollowerStart, at EventTime, out *Output) {
 	if !p.Replica.Empty() || start.Offset < p.Replica.LogEnd() {
 		f.backOff(p, at)
 		return
@@ -70,12 +70,12 @@ func (f *follower) startAt(p *local.Partition, start *wire.FollowerStart, at Mom
 			slog.Int64("offset", int64(start.Offset)))
 	}
 	p.Replica.Reset()
-	p.EnsureRare().StartedIn = new(p.Replica.Epoch())
+	p.EnsureCold().StartedIn = new(p.Replica.Epoch())
 	f.submitReset(p, start.Offset, start.Producers, out)
 }
 
 // submitReset submits the job that restarts a log at start, with the producer state of the records below it.
-func (f *follower) submitReset(p *local.Partition, start record.Offset, producers []byte, out *Out) {
+func (f *follower) submitReset(p *local.Partition, start record.Offset, producers []byte, out *Output) {
 	p.Truncating = true
 	f.table.submit(p, job.Reset{Log: p.LogID(), Start: start, Snapshot: string(encodeSnapshot(start, producers))}, out)
 }
@@ -84,7 +84,7 @@ func (f *follower) submitReset(p *local.Partition, start record.Offset, producer
 // starting point. Once the current leader has done so, the follower sends that leader's epoch, and gets records
 // instead.
 func emptyLogEpoch(p *local.Partition) record.LeaderEpoch {
-	if p.Rare != nil && p.Rare.StartedIn != nil && *p.Rare.StartedIn == p.Replica.Epoch() {
+	if p.Cold != nil && p.Cold.StartedIn != nil && *p.Cold.StartedIn == p.Replica.Epoch() {
 		return p.Replica.Epoch()
 	}
 	return record.NoEpoch

@@ -67,7 +67,7 @@ type remoteLookup struct {
 }
 
 // start begins a lookup. The request waits for it as for a job.
-func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp record.Timestamp, limit record.Offset, at Moment, out *Out) {
+func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp record.Timestamp, limit record.Offset, at EventTime, out *Output) {
 	list := base.request
 	wait := rl.tier.ListOffsetsTimeout()
 	if list.body.Version >= listOffsetsTimeoutVersion && list.body.TimeoutMillis > 0 {
@@ -84,7 +84,7 @@ func (rl *remoteLookups) start(base offsetLookup, goal lookupGoal, timestamp rec
 }
 
 // advance continues a lookup until it completes or has to wait.
-func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
+func (rl *remoteLookups) advance(l *remoteLookup, at EventTime, out *Output) {
 	p := l.partition
 	var err error
 	switch {
@@ -107,7 +107,7 @@ func (rl *remoteLookups) advance(l *remoteLookup, at Moment, out *Out) {
 
 // findStartEpoch completes a lookup with the log start offset and its leader epoch. It returns tier.ErrPending while
 // the epoch is being loaded. After the deadline or any other error, the lookup completes without the epoch.
-func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) error {
+func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at EventTime, out *Output) error {
 	p := l.partition
 	start := p.LogStart()
 	epoch := epochAt(p, start)
@@ -123,7 +123,7 @@ func (rl *remoteLookups) findStartEpoch(l *remoteLookup, at Moment, out *Out) er
 }
 
 // search passes over the spans that cannot change the result, and submits a job for the first one that can.
-func (rl *remoteLookups) search(l *remoteLookup, at Moment, out *Out) error {
+func (rl *remoteLookups) search(l *remoteLookup, at EventTime, out *Output) error {
 	p := l.partition
 	l.next = max(l.next, p.LogStart())
 	for l.next < min(p.Replica.LogStart(), l.limit) {
@@ -183,10 +183,10 @@ func (l *remoteLookup) observe(offset record.Offset, t record.Timestamp) {
 }
 
 // submit starts a job that searches view. Unless that completes the lookup, it continues at end.
-func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.Offset, out *Out) {
+func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.Offset, out *Output) {
 	l.jobEnd = end
 	out.Jobs = append(out.Jobs, job.Lookup{
-		Ticket:    rl.Events.Await(func(res job.Result, at Moment, out *Out) { rl.jobDone(l, res, at, out) }),
+		Ticket:    rl.Events.Await(func(res job.Result, at EventTime, out *Output) { rl.jobDone(l, res, at, out) }),
 		View:      view,
 		Timestamp: l.timestamp,
 		Latest:    l.goal == greatestTimestamp,
@@ -194,7 +194,7 @@ func (rl *remoteLookups) submit(l *remoteLookup, view storage.View, end record.O
 	})
 }
 
-func (rl *remoteLookups) jobDone(l *remoteLookup, res job.Result, at Moment, out *Out) {
+func (rl *remoteLookups) jobDone(l *remoteLookup, res job.Result, at EventTime, out *Output) {
 	j := res.Job.(job.Lookup)
 	switch found := res.Found.Offset != job.NotFound; {
 	case errors.Is(res.Err, storage.ErrGone) && j.View.Start() < l.partition.View.Start(): // the records may now be remote
@@ -214,7 +214,7 @@ func (rl *remoteLookups) jobDone(l *remoteLookup, res job.Result, at Moment, out
 }
 
 // wait holds a lookup until resume is called. It fails the lookup if its deadline has passed or the broker is stopping.
-func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
+func (rl *remoteLookups) wait(l *remoteLookup, at EventTime, out *Output) {
 	if at.Now >= l.deadline || rl.Events.Draining {
 		assert.Reached("partition: ListOffsets timed out waiting for the object store")
 		l.complete(storage.TimestampOffset{}, wire.ErrTimedOut, out)
@@ -229,7 +229,7 @@ func (rl *remoteLookups) wait(l *remoteLookup, at Moment, out *Out) {
 }
 
 // resume continues the lookups that wait in a partition.
-func (rl *remoteLookups) resume(p *local.Partition, at Moment, out *Out) {
+func (rl *remoteLookups) resume(p *local.Partition, at EventTime, out *Output) {
 	waiting := rl.waiting[p]
 	delete(rl.waiting, p)
 	for _, l := range waiting {
@@ -239,7 +239,7 @@ func (rl *remoteLookups) resume(p *local.Partition, at Moment, out *Out) {
 }
 
 // expire resumes the lookups whose deadline is at or before due, so that they fail.
-func (rl *remoteLookups) expire(due clock.Instant, at Moment, out *Out) {
+func (rl *remoteLookups) expire(due clock.Instant, at EventTime, out *Output) {
 	for l, ok := rl.deadlines.PopDue(due); ok; l, ok = rl.deadlines.PopDue(due) {
 		if l.isWaiting {
 			rl.resume(l.partition, at, out)

@@ -26,26 +26,26 @@ func (r *rescues) running(p *local.Partition, start record.Offset) bool {
 	if !p.HasObjects() {
 		return false
 	}
-	if rare, epoch := p.Rare, p.Replica.Epoch(); rare.RescuedIn == nil || *rare.RescuedIn != epoch {
-		rare.RescuedIn, rare.RescueBelow = new(epoch), start
-		if !rare.Rescuing {
+	if cold, epoch := p.Cold, p.Replica.Epoch(); cold.RescuedIn == nil || *cold.RescuedIn != epoch {
+		cold.RescuedIn, cold.RescueBelow = new(epoch), start
+		if !cold.Rescuing {
 			r.begin(p)
 		}
 	}
-	return p.Rare.Rescuing
+	return p.Cold.Rescuing
 }
 
 func (r *rescues) begin(p *local.Partition) {
-	rare, log := p.Rare, r.table.replicaLog(p)
-	rare.Rescuing = rare.RescueBelow > max(log.Start, rare.Remote.Start) && r.table.tier.Rescue(rare.Remote, *rare.RescuedIn, log)
-	rare.Unseen = rare.Unseen && rare.Rescuing
+	cold, log := p.Cold, r.table.replicaLog(p)
+	cold.Rescuing = cold.RescueBelow > max(log.Start, cold.Remote.Start) && r.table.tier.Rescue(cold.Remote, *cold.RescuedIn, log)
+	cold.Unseen = cold.Unseen && cold.Rescuing
 }
 
 // keeps reports whether a follower must keep its records below leaderStart.
 func (r *rescues) keeps(p *local.Partition, leaderStart record.Offset) bool {
 	running := r.running(p, leaderStart)
-	if p.HasObjects() && p.Rare.Unseen {
-		return leaderStart <= max(p.Rare.RescueBelow, p.RemoteLog().Start)
+	if p.HasObjects() && p.Cold.Unseen {
+		return leaderStart <= max(p.Cold.RescueBelow, p.RemoteLog().Start)
 	}
 	return running
 }
@@ -57,17 +57,17 @@ func (r *rescues) retains(p *local.Partition) bool {
 		return false
 	}
 	skipped := &p.RemoteLog().Skipped
-	return slices.Contains(skipped.Nodes, p.Replica.Leader()) && max(p.Rare.ExpiredBelow, p.Replica.LogStart()) < min(p.LeaderLogStart, skipped.Below)
+	return slices.Contains(skipped.Nodes, p.Replica.Leader()) && max(p.Cold.ExpiredBelow, p.Replica.LogStart()) < min(p.LeaderLogStart, skipped.Below)
 }
 
 // expire lets a follower drop the records that it retains, after another rescue, once its local retention has passed all.
-func (r *rescues) expire(p *local.Partition, at Moment, out *Out) {
+func (r *rescues) expire(p *local.Partition, at EventTime, out *Output) {
 	if !p.Replica.Following() || !p.HasObjects() {
 		return
 	}
 	if r.retains(p) {
-		p.Rare.ExpiredBelow = tier.LocalRetention(r.table.replicaLog(p)).ExpiredBelow(at.Cluster)
-		if in := p.Rare.RescuedIn; !r.retains(p) && !p.Rare.Rescuing && in != nil && *in == p.Replica.Epoch() {
+		p.Cold.ExpiredBelow = tier.LocalRetention(r.table.replicaLog(p)).ExpiredBelow(at.Cluster)
+		if in := p.Cold.RescuedIn; !r.retains(p) && !p.Cold.Rescuing && in != nil && *in == p.Replica.Epoch() {
 			r.begin(p)
 		}
 	}
@@ -85,13 +85,13 @@ func (r *rescues) delays(p *local.Partition, resp *wire.FetchedPartition) bool {
 	image := r.table.catalog.Image
 	state, ok := image.Partition(p.Topic.ID, p.Index)
 	dispensable := ok && !p.Replica.InSync() && len(state.ISR) >= max(2, image.EffectiveMinISR(state))
-	return !p.Rare.Unseen || dispensable && (outOfRange || resp.Diverging.End < resp.LogStart)
+	return !p.Cold.Unseen || dispensable && (outOfRange || resp.Diverging.End < resp.LogStart)
 }
 
 // ended takes the end of a rescue.
-func (r *rescues) ended(p *local.Partition, unseen bool, at Moment, out *Out) {
-	rare := p.EnsureRare()
-	rare.Rescuing, rare.Unseen = false, unseen
+func (r *rescues) ended(p *local.Partition, unseen bool, at EventTime, out *Output) {
+	cold := p.EnsureCold()
+	cold.Rescuing, cold.Unseen = false, unseen
 	if unseen {
 		assert.Reached("partition: replica keeps records that it has not seen in the store")
 		r.retries.Add(at.Now.Add(followerBackoff), p)
@@ -101,10 +101,10 @@ func (r *rescues) ended(p *local.Partition, unseen bool, at Moment, out *Out) {
 	r.table.leaderResets.resume(p, at, out)
 }
 
-func (r *rescues) wake(at Moment, out *Out) {
+func (r *rescues) wake(at EventTime, out *Output) {
 	for r.retries.Next() <= at.Now {
 		p, _ := r.retries.PopDue(at.Now)
-		if rare := p.Rare; p.IsOpen() && p.Replica.Following() && rare.Unseen && !rare.Rescuing && *rare.RescuedIn == p.Replica.Epoch() {
+		if cold := p.Cold; p.IsOpen() && p.Replica.Following() && cold.Unseen && !cold.Rescuing && *cold.RescuedIn == p.Replica.Epoch() {
 			r.begin(p)
 			r.followLeaderStart(p, out)
 		}
@@ -112,8 +112,8 @@ func (r *rescues) wake(at Moment, out *Out) {
 }
 
 // followLeaderStart does nothing in a new leader epoch, whose rescue must begin with the new leader's start.
-func (r *rescues) followLeaderStart(p *local.Partition, out *Out) {
-	if in := p.Rare.RescuedIn; in != nil && *in == p.Replica.Epoch() {
+func (r *rescues) followLeaderStart(p *local.Partition, out *Output) {
+	if in := p.Cold.RescuedIn; in != nil && *in == p.Replica.Epoch() {
 		r.table.deletions.followLeaderStart(p, out)
 	}
 }

@@ -14,7 +14,7 @@ import (
 //
 // If the partition returns to this broker, the replica has lost its directory assignment. RetainRemoved requests that again, and the
 // caller must not call Assign while the replica is Misplaced.
-func (t *Table) RetainRemoved(id storage.LogID, at Moment, out *Out) bool {
+func (t *Table) RetainRemoved(id storage.LogID, at EventTime, out *Output) bool {
 	p := t.catalog.Partition(id)
 	state, ok := t.catalog.Image.Partition(id.Topic, id.Partition)
 	if p == nil || !ok {
@@ -22,19 +22,19 @@ func (t *Table) RetainRemoved(id storage.LogID, at Moment, out *Out) bool {
 	}
 	r, dir := &p.Replica, t.catalog.DirOf(p)
 	returned := slices.Contains(state.Replicas, t.catalog.Node.Self)
-	diverged := p.Rare != nil && p.Rare.Retained != nil && !r.InSync() && r.EpochOf(p.Rare.Retained.To-1) >= state.UncleanEpoch
+	diverged := p.Cold != nil && p.Cold.Retained != nil && !r.InSync() && r.EpochOf(p.Cold.Retained.To-1) >= state.UncleanEpoch
 	// The unclean election of a returned replica may precede the assignment of its directory.
 	if !diverged && !isUncompared(p, state) && !(returned && p.IsRemoved()) {
 		return false
 	}
 	if diverged {
-		p.Rare.Retained.Epoch = r.Epoch() // the leader may have changed since the last fetch
+		p.Cold.Retained.Epoch = r.Epoch() // the leader may have changed since the last fetch
 	}
 	if !p.IsRemoved() {
 		t.mover.Cancel(p, out)
-		p.EnsureRare().Removed, p.OutsideISRAndELR = true, true
+		p.EnsureCold().Removed, p.OutsideISRAndELR = true, true
 		before := observeState(p)
-		var replicaOut replica.Out
+		var replicaOut replica.Output
 		r.Resign(replica.ErrNotLeader, &replicaOut)
 		t.applyReplicaOutput(p, before, &replicaOut, at, out)
 		t.follower.updatePosition(p, at, out)
@@ -57,7 +57,7 @@ func isUncompared(p *local.Partition, state *metadata.Partition) bool {
 // endRetention undoes RetainRemoved, for a replica that is assigned or dropped.
 func (t *Table) endRetention(p *local.Partition) {
 	if p.IsRemoved() {
-		p.Rare.Removed = false
+		p.Cold.Removed = false
 		t.catalog.DirOf(p).SetOpenStray(p.LogID(), false)
 		t.catalog.DirOf(p).EndMove(p.LogID())
 	}

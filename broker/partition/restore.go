@@ -26,7 +26,7 @@ var (
 )
 
 // appendRestored appends the batches of a restore or a link, or returns the error with which the caller must fail the slot.
-func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, batches []record.Batch, fromLink bool, at Moment, out *Out) error {
+func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, batches []record.Batch, fromLink bool, at EventTime, out *Output) error {
 	const internal = false
 	if err := cmp.Or(checkWritable(p, slot.request.acks), h.table.disk.checkProduce(p, internal)); err != nil {
 		return err
@@ -44,8 +44,8 @@ func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, ba
 	var source storage.Compaction
 	if slices.ContainsFunc(batches, lacksRecords) {
 		source.Reach = batches[len(batches)-1].NextOffset()
-		if rare, epoch := p.EnsureRare(), p.Replica.Epoch(); rare.GapsIn == nil || *rare.GapsIn != epoch {
-			rare.GapsIn, rare.ReachWithoutGaps = &epoch, max(expectedCompaction(p).Reach, h.table.cleaner.PassLimit(p))
+		if cold, epoch := p.EnsureCold(), p.Replica.Epoch(); cold.GapsIn == nil || *cold.GapsIn != epoch {
+			cold.GapsIn, cold.ReachWithoutGaps = &epoch, max(expectedCompaction(p).Reach, h.table.cleaner.PassLimit(p))
 		}
 	}
 	w := appendWaiter{slot: slot}
@@ -57,11 +57,11 @@ func (h *produceHandler) appendRestored(p *local.Partition, slot produceSlot, ba
 // reachWithoutGaps returns the log's Compaction.Reach, less what this leader's appends of gaps have added. A backup needs
 // that, since those replace no earlier record. It is positive if Reach is, by which a link knows that its source is pawl.
 func reachWithoutGaps(p *local.Partition) record.Offset {
-	reach, rare := p.View.Compaction().Reach, p.Rare
-	if rare == nil || rare.GapsIn == nil || *rare.GapsIn != p.Replica.Epoch() || rare.Repairing {
+	reach, cold := p.View.Compaction().Reach, p.Cold
+	if cold == nil || cold.GapsIn == nil || *cold.GapsIn != p.Replica.Epoch() || cold.Repairing {
 		return reach
 	}
-	return min(reach, max(rare.ReachWithoutGaps, 1))
+	return min(reach, max(cold.ReachWithoutGaps, 1))
 }
 
 // skipsMarker reports whether a transaction marker is acknowledged without being appended. A producer that was

@@ -34,7 +34,7 @@ func newExpirySearch(p *local.Partition) expirySearch {
 
 // search submits a job for each log that this broker leads and that may have expired records. It does
 // nothing while jobs of the previous search are outstanding.
-func (pr *partialRetention) search(at Moment, out *Out) {
+func (pr *partialRetention) search(at EventTime, out *Output) {
 	spaceIsShort := pr.disk.anyLow() || pr.FullBrokers > 0
 	if pr.outstanding > 0 || !spaceIsShort {
 		return
@@ -76,7 +76,7 @@ func (pr *partialRetention) hasFullFollower(p *local.Partition) (full bool) {
 func (pr *partialRetention) cancel(p *local.Partition) { delete(pr.searches, p.LogID()) }
 
 // jobDone takes the result of a job.FindExpired. It ignores errors: a fetch or the scrub finds corruption too.
-func (pr *partialRetention) jobDone(res job.Result, at Moment, out *Out) {
+func (pr *partialRetention) jobDone(res job.Result, at EventTime, out *Output) {
 	j := res.Job.(job.FindExpired)
 	search := pr.searches[j.Log]
 	pr.outstanding--

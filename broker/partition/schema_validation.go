@@ -53,7 +53,7 @@ func (e *schemaMismatchError) addRecordErrors(slot produceSlot) {
 }
 
 // start begins the validation of a queued batch. Every validation ends with a call of finish.
-func (v *schemaValidator) start(p *local.Partition, b *recompression, at Moment, out *Out) {
+func (v *schemaValidator) start(p *local.Partition, b *recompression, at EventTime, out *Output) {
 	cfg := &p.Topic.Config
 	check := v.resolver.NewCheck(p.Topic.ClientName(), cfg.ValidateKeySchema, cfg.ValidateValueSchema, at.Now)
 	b.validating = true
@@ -67,11 +67,11 @@ func (v *schemaValidator) newJob(s *schemaValidation) batchJob {
 		PayloadBytes: s.produced.Sizes.PayloadBytes,
 		Check:        s.check.Func(),
 	}
-	done := func(res job.Result, at Moment, out *Out) { v.jobDone(s, res, at, out) }
+	done := func(res job.Result, at EventTime, out *Output) { v.jobDone(s, res, at, out) }
 	return batchJob{job: j, payloadBytes: j.PayloadBytes, request: s.batch.slot.request, done: done}
 }
 
-func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment, out *Out) {
+func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at EventTime, out *Output) {
 	switch {
 	case res.Err != nil:
 		v.finish(s, res.Err, at, out)
@@ -80,7 +80,7 @@ func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment
 	case s.batch.slot.request.completed:
 		v.finish(s, wire.ErrTimedOut, at, out)
 	case len(res.Schemas.Missing) > 0:
-		var resolved schemacheck.Out
+		var resolved schemacheck.Output
 		v.fetching[s.check] = s
 		v.resolver.Fetch(s.check, res.Schemas.Missing, at.Now, &resolved)
 		v.apply(&resolved, at, out)
@@ -91,21 +91,21 @@ func (v *schemaValidator) jobDone(s *schemaValidation, res job.Result, at Moment
 	}
 }
 
-// SchemaResponse takes the registry's response to one of Out.SchemaRequests, or the reason why there is none.
-func (t *Table) SchemaResponse(seq uint64, resp kmsg.Response, err error, at Moment, out *Out) {
-	var resolved schemacheck.Out
+// SchemaResponse takes the registry's response to one of Output.SchemaRequests, or the reason why there is none.
+func (t *Table) SchemaResponse(seq uint64, resp kmsg.Response, err error, at EventTime, out *Output) {
+	var resolved schemacheck.Output
 	t.schemas.resolver.HandleResponse(seq, resp, err, at.Now, &resolved)
 	t.schemas.apply(&resolved, at, out)
 }
 
 // expire fails the batches whose registry lookups time out at or before limit.
-func (v *schemaValidator) expire(limit clock.Instant, at Moment, out *Out) {
-	var resolved schemacheck.Out
+func (v *schemaValidator) expire(limit clock.Instant, at EventTime, out *Output) {
+	var resolved schemacheck.Output
 	v.resolver.Expire(limit, &resolved)
 	v.apply(&resolved, at, out)
 }
 
-func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) {
+func (v *schemaValidator) apply(resolved *schemacheck.Output, at EventTime, out *Output) {
 	out.SchemaRequests = append(out.SchemaRequests, resolved.Requests...)
 	for _, check := range resolved.Ready {
 		s := v.fetching[check]
@@ -127,7 +127,7 @@ func (v *schemaValidator) apply(resolved *schemacheck.Out, at Moment, out *Out) 
 }
 
 // finish ends a validation, which rejects the batch if err is set, and lets the partition's queue advance.
-func (v *schemaValidator) finish(s *schemaValidation, err error, at Moment, out *Out) {
+func (v *schemaValidator) finish(s *schemaValidation, err error, at EventTime, out *Output) {
 	s.batch.validating = false
 	if s.batch.err == nil {
 		s.batch.err = err

@@ -30,7 +30,7 @@ func newScrubTest(t *testing.T) scrubTest {
 	s := scrubTest{c, c.nodes[1], c.nodes[1].table.catalog.Partition(clusterLog)}
 	s.p.Topic.Config.SegmentBytes = 30_000
 	for range 20 {
-		var out Out
+		var out Output
 		c.produce(s.member, 1, record.NewBuilder().Append(1, nil, make([]byte, 5000)).Build(record.Options{}), &out)
 		c.done(s.member, job.Run(s.jobs, out.Jobs))
 	}
@@ -61,7 +61,7 @@ func (s scrubTest) setISR(isr ...metadata.NodeID) {
 func (s scrubTest) scrubFor(d time.Duration) Stats {
 	end := s.at.Now.Add(d)
 	for s.table.NextWake() <= end {
-		var out Out
+		var out Output
 		s.at.Now = max(s.at.Now, s.table.NextWake())
 		s.table.Wake(s.at, &out)
 		for _, res := range job.Run(s.jobs, out.Jobs) {

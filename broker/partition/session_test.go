@@ -45,7 +45,7 @@ func (s *story) sessionFetch(d *datadriven.TestData) {
 			}
 		}
 	}
-	var out Out
+	var out Output
 	s.table.Fetch(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 	s.act(out)
 }

@@ -31,8 +31,8 @@ type single struct {
 	table   *Table
 	topic   Topic
 	nextID  record.ProducerID // the cluster has issued the producer ids below it
-	at      Moment
-	out     Out
+	at      EventTime
+	out     Output
 	flushes int // synced appends and flush jobs
 }
 
@@ -51,7 +51,7 @@ func newSingle(t rapid.TB, topicSettings ...string) *single {
 }
 
 func newUnassigned(t rapid.TB, topicSettings ...string) *single {
-	s := &single{t: t, id: 1, disk: simdisk.New(), topic: clusterTopic, nextID: 1, at: Moment{Wall: 1e6, Cluster: 1e6}}
+	s := &single{t: t, id: 1, disk: simdisk.New(), topic: clusterTopic, nextID: 1, at: EventTime{Wall: 1e6, Cluster: 1e6}}
 	list, err := metadata.ValidateTopicConfigs(configs(topicSettings...), metadata.BrokerConfig{})
 	s.must(err)
 	s.topic.Config = metadata.TypedTopicConfig(list, metadata.BrokerConfig{})
@@ -115,7 +115,7 @@ func (s *single) run() {
 
 func (s *single) wait(ms int64) {
 	wall := s.at.Wall + record.Timestamp(ms)
-	s.at = Moment{Now: s.at.Now.Add(local.Millis(ms)), Wall: wall, Cluster: wall}
+	s.at = EventTime{Now: s.at.Now.Add(local.Millis(ms)), Wall: wall, Cluster: wall}
 	s.run()
 }
 

@@ -34,7 +34,7 @@ func (t *Table) Snapshots() []storage.Snapshot {
 }
 
 // Snapshots implements logdir.Logs.
-func (d dirLogs) Snapshots(at Moment) []storage.Snapshot {
+func (d dirLogs) Snapshots(at EventTime) []storage.Snapshot {
 	d.stampProducers(at)
 	return d.takeSnapshots()
 }

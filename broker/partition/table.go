@@ -69,7 +69,7 @@ type Table struct {
 }
 
 // Done takes the result of a job that the table submitted, and passes it to the component that waits for it.
-func (t *Table) Done(res job.Result, at Moment, out *Out) {
+func (t *Table) Done(res job.Result, at EventTime, out *Output) {
 	if j, ok := res.Job.(job.Append); ok { // by far the most frequent, and each call of a component copies the result
 		t.writer.jobDone(&j, &res, at, out)
 	} else {
@@ -81,11 +81,11 @@ func (t *Table) Done(res job.Result, at Moment, out *Out) {
 func (t *Table) NextWake() clock.Instant { return t.catalog.Events.NextWake() }
 
 // Wake runs the timers that are due.
-func (t *Table) Wake(at Moment, out *Out) { t.catalog.Events.Wake(at, out) }
+func (t *Table) Wake(at EventTime, out *Output) { t.catalog.Events.Wake(at, out) }
 
 // Lease sets the time until which no other broker can take over this one's
 // partitions, so that it may serve consumers. clock.Never means no limit.
-func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
+func (t *Table) Lease(until clock.Instant, at EventTime, out *Output) {
 	t.catalog.LeaseEnd = until
 	t.isolation.leaseRenewed(at, out)
 	t.confirmer.update(at, out)
@@ -93,11 +93,11 @@ func (t *Table) Lease(until clock.Instant, at Moment, out *Out) {
 }
 
 // Drain completes all delayed fetches and stops recompression, retention, compaction and moves.
-func (t *Table) Drain(at Moment, out *Out) { t.catalog.Events.Drain(at, out) }
+func (t *Table) Drain(at EventTime, out *Output) { t.catalog.Events.Drain(at, out) }
 
 // applyReplicaOutput must follow every change to a replica. It carries out the replica's output, and notifies the
 // components of what has changed since before was observed.
-func (t *Table) applyReplicaOutput(p *local.Partition, before observedState, replicaOut *replica.Out, at Moment, out *Out) {
+func (t *Table) applyReplicaOutput(p *local.Partition, before observedState, replicaOut *replica.Output, at EventTime, out *Output) {
 	if t.Touched != nil {
 		t.Touched(p.LogID())
 	}
@@ -162,14 +162,14 @@ func observeState(p *local.Partition) observedState {
 }
 
 // submit queues a job that changes a partition's log.
-func (t *Table) submit(p *local.Partition, j job.Job, out *Out) {
+func (t *Table) submit(p *local.Partition, j job.Job, out *Output) {
 	t.submitPinned(p, j, batchPin{}, out)
 }
 
 // submitPinned is submit for a job that may use the batch of a produce request.
-func (t *Table) submitPinned(p *local.Partition, j job.Job, pin batchPin, out *Out) {
+func (t *Table) submitPinned(p *local.Partition, j job.Job, pin batchPin, out *Output) {
 	if t.mover.HoldsJobs(p) {
-		t.mover.Hold(j, func(out *Out) { t.submitPinned(p, j, pin, out) })
+		t.mover.Hold(j, func(out *Output) { t.submitPinned(p, j, pin, out) })
 		return
 	}
 	t.mover.ObserveJob(p, j)
@@ -193,7 +193,7 @@ func (t *Table) Compacting() bool {
 }
 
 // ReadFailed reports that the host could not read the records of a fetch response from their file.
-func (t *Table) ReadFailed(id storage.LogID, err error, at Moment, out *Out) {
+func (t *Table) ReadFailed(id storage.LogID, err error, at EventTime, out *Output) {
 	if p := t.catalog.Partition(id); p != nil {
 		t.repairer.ReadFailed(p, err, at, out)
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // slowDisk lets time pass before the jobs of a request complete, and returns the replies.
-func slowDisk(t *testing.T, s *story, request Out, delay time.Duration) *Out {
-	out := &Out{Replies: request.Replies}
+func slowDisk(t *testing.T, s *story, request Output, delay time.Duration) *Output {
+	out := &Output{Replies: request.Replies}
 	end := s.at.Now.Add(delay)
 	for next := s.table.NextWake(); next <= end; next = s.table.NextWake() {
 		s.at.Now = max(s.at.Now, next)
@@ -39,7 +39,7 @@ func TestDeleteRecordsTimeoutExcludesTheLeadersWrite(t *testing.T) {
 			req := &kmsg.DeleteRecordsRequest{Version: 2, TimeoutMillis: timeout, Topics: []kmsg.DeleteRecordsRequestTopic{
 				{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}},
 			}}
-			var out Out
+			var out Output
 			s.table.DeleteRecords(s.caller(), &wire.Request{Body: req, Peer: wire.NoPeer}, s.at, &out)
 			if got := deleted(t, slowDisk(t, s, out, delay)); got != want {
 				t.Errorf("timeout %d, write of %v: got %s, want %s", timeout, delay, got, want)
@@ -58,7 +58,7 @@ func TestProduceWithoutTimeoutWaitsForTheLeadersWrite(t *testing.T) {
 					{Topic: "t", Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)},
 				}}
 				facts, sizes, err := codec.Validate(batch, 1<<20)
-				var out Out
+				var out Output
 				s.table.Produce(s.caller(), &wire.Request{Body: req, Produce: []wire.ProduceEntry{{Batch: batch, Facts: facts, Sizes: sizes, Err: err}}}, s.at, &out)
 				resp := reply(t, slowDisk(t, s, out, delay), kmsg.NewPtrProduceResponse())
 				if got := resp.Topics[0].Partitions[0].ErrorCode; got != wire.Code(want) {

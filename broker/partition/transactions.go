@@ -49,7 +49,7 @@ func (t *Table) CheckMarker(topic string, index int32, b record.Batch) (duplicat
 
 // appendMarker appends a transaction marker, and acknowledges it to the waiter. It returns an error for a
 // stale marker. A duplicate is not appended, but acknowledged together with the producer's last marker.
-func (pw *writer) appendMarker(p *local.Partition, b record.Batch, w appendWaiter, at Moment, out *Out) error {
+func (pw *writer) appendMarker(p *local.Partition, b record.Batch, w appendWaiter, at EventTime, out *Output) error {
 	info, status := producer.BatchOf(b), p.Producers.Status(b.ProducerID())
 	duplicate, err := p.Producers.CheckMarker(info)
 	switch {

@@ -12,7 +12,7 @@ import (
 )
 
 // Rename gives a topic its current name, which changes when it enters or leaves the trash.
-func (t *Table) Rename(id metadata.TopicID, name string, at Moment, out *Out) {
+func (t *Table) Rename(id metadata.TopicID, name string, at EventTime, out *Output) {
 	tp := t.catalog.TopicsByID[id]
 	if tp == nil || tp.Name == name {
 		return
@@ -30,7 +30,7 @@ func (t *Table) Rename(id metadata.TopicID, name string, at Moment, out *Out) {
 
 // setName lists tp under a name. Another topic may still have it if several changes of the metadata are applied
 // together. That one is hidden until its own change follows.
-func (t *Table) setName(tp *local.Topic, name string, at Moment, out *Out) {
+func (t *Table) setName(tp *local.Topic, name string, at EventTime, out *Output) {
 	if other := t.catalog.Topics[name]; other != nil {
 		t.Rename(other.ID, metadata.TrashName(name, other.ID), at, out)
 	}

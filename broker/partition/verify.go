@@ -47,7 +47,7 @@ type queuedBatch struct {
 }
 
 // start requests the verification of a batch.
-func (v *verifier) start(p *local.Partition, b queuedBatch, out *Out) {
+func (v *verifier) start(p *local.Partition, b queuedBatch, out *Output) {
 	b.slot.pin() // keeps the batch's memory until finish
 	v.lastID++
 	pending := &verification{key: partitionProducer{p, b.Batch.ProducerID()}, leaderEpoch: p.Replica.Epoch(), queue: []queuedBatch{b}}
@@ -80,13 +80,13 @@ func (v *verifier) markerAppended(p *local.Partition, id record.ProducerID) {
 
 // Verified takes the coordinator's response to a Verification, or the reason why
 // there is none.
-func (t *Table) Verified(id uint64, err error, at Moment, out *Out) {
+func (t *Table) Verified(id uint64, err error, at EventTime, out *Output) {
 	t.verifier.finish(id, err, at, out)
 }
 
 // finish ends a verification, and appends or rejects the batches in its queue. result is nil if the
 // coordinator has confirmed the partition.
-func (v *verifier) finish(id uint64, result error, at Moment, out *Out) {
+func (v *verifier) finish(id uint64, result error, at EventTime, out *Output) {
 	pending := v.byID[id]
 	assert.That(pending != nil, "partition: verification finished twice")
 	delete(v.byID, id)

@@ -78,7 +78,7 @@ func (s *watermarkSaver) nextWake() clock.Instant {
 	return next
 }
 
-func (s *watermarkSaver) wake(at Moment, out *Out) {
+func (s *watermarkSaver) wake(at EventTime, out *Output) {
 	for _, d := range s.Dirs {
 		q := &d.Watermarks
 		if at.Now < q.DueAt() {
@@ -93,7 +93,7 @@ func (s *watermarkSaver) wake(at Moment, out *Out) {
 	}
 }
 
-func (s *watermarkSaver) jobDone(res job.Result, at Moment, _ *Out) {
+func (s *watermarkSaver) jobDone(res job.Result, at EventTime, _ *Output) {
 	s.Dirs[res.Dir].Watermarks.Saving = false
 	if res.Err != nil {
 		s.retry(res.Job.(job.SaveWatermarks).Watermarks, at.Now)

@@ -80,7 +80,7 @@ func (b *bootstrap) peerOf(n NodeID) *peer {
 
 // discover sends the hellos and join requests that are due. It is called at the start and at every tick,
 // except on the leader.
-func (b *bootstrap) discover(out *Out) {
+func (b *bootstrap) discover(out *Output) {
 	// A node stays silent until its id is durable. It also does once it has found a fork, that is, different entries
 	// committed at the same index (see fork.go).
 	if !b.self.hasIdentity || b.forks.fork != nil {
@@ -109,7 +109,7 @@ func (b *bootstrap) discover(out *Out) {
 
 // sendHello greets another configured controller. A node that must not help to bootstrap (NoBootstrap) sends
 // no hello until it belongs to a quorum.
-func (b *bootstrap) sendHello(to NodeID, out *Out) {
+func (b *bootstrap) sendHello(to NodeID, out *Output) {
 	if p := b.peerOf(to); p != nil && (b.self.bootstrapped() || !b.self.cfg.NoBootstrap) {
 		b.self.sendControl(to, &controlMessage{kind: msgHello, id: b.self.id, seenID: p.id, nodes: b.self.configuredVoters}, out)
 	}
@@ -124,7 +124,7 @@ func (q *Quorum) AddContact(n NodeID) {
 }
 
 // sendJoin sends a join request to every node that might know the leader.
-func (b *bootstrap) sendJoin(out *Out) {
+func (b *bootstrap) sendJoin(out *Output) {
 	to := slices.Concat(b.self.configuredVoters, b.self.contacts)
 	for _, id := range b.self.members.voterIDs() {
 		to = append(to, nodeOf(id))
@@ -139,7 +139,7 @@ func (b *bootstrap) sendJoin(out *Out) {
 
 // handleHello records a controller's hello. If the sender belongs to no quorum, this node either tries to
 // bootstrap one or, if it has already, sends the initial membership again.
-func (b *bootstrap) handleHello(m Message, out *Out) {
+func (b *bootstrap) handleHello(m Message, out *Output) {
 	hello := m.control
 	p := b.peerOf(m.From)
 	sameVoters := slices.Equal(hello.nodes, b.self.configuredVoters)
@@ -222,7 +222,7 @@ func (b *bootstrap) handleBootstrap(c *controlMessage) {
 
 // finish starts raft once the initial membership is durable. The founder, which knows
 // that all voters are up, announces it and campaigns early.
-func (b *bootstrap) finish(ms membership, out *Out) {
+func (b *bootstrap) finish(ms membership, out *Output) {
 	assertNoError(b.self.load(savedState{id: b.self.id, snapshot: bootstrapSnapshot(ms), hardState: b.writer.savedHardState}, out))
 	b.newUntil = b.self.now.Add(newQuorumTime)
 	if ms.quorum != b.self.id { // this node is not the founder
@@ -248,7 +248,7 @@ func (b *bootstrap) mayAbandon(m Message) bool {
 }
 
 // handleReject warns the operator that a join request with this node's id was rejected.
-func (b *bootstrap) handleReject(m Message, out *Out) {
+func (b *bootstrap) handleReject(m Message, out *Output) {
 	// The rejection names the raft id that asked to join. That may be another process with this node's node
 	// id.
 	mine := m.control.id == b.self.id

@@ -50,10 +50,10 @@ var (
 const maxPromotionLag = 64
 
 // AddVoter assigns the voter role to an observer, even one that is not a configured controller or was removed before.
-// The returned ticket identifies the proposal, and appears in Out.Committed when the assignment commits, or else in
-// Out.Lost or Out.Unknown. The current leader or a later one promotes the node once it has caught up. KIP-853:
+// The returned ticket identifies the proposal, and appears in Output.Committed when the assignment commits, or else in
+// Output.Lost or Output.Unknown. The current leader or a later one promotes the node once it has caught up. KIP-853:
 // AddRaftVoter.
-func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
+func (q *Quorum) AddVoter(node NodeID, out *Output) (Ticket, error) {
 	m, ok := q.self.members.newestIncarnation(node)
 	switch {
 	case !q.Leading():
@@ -70,7 +70,7 @@ func (q *Quorum) AddVoter(node NodeID, out *Out) (Ticket, error) {
 // RemoveVoter makes a voter an observer, and keeps it one even if it is a configured
 // controller. It also cancels a pending promotion. A leader that is removed first transfers
 // leadership. The ticket completes like AddVoter's. KIP-853: RemoveRaftVoter.
-func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
+func (q *Quorum) RemoveVoter(node NodeID, out *Output) (Ticket, error) {
 	if !q.Leading() {
 		return 0, ErrNotLeader
 	}
@@ -104,7 +104,7 @@ func (q *Quorum) RemoveVoter(node NodeID, out *Out) (Ticket, error) {
 
 // RemoveObserver removes an observer that has been silent for an election timeout. If the node is
 // alive, it joins again.
-func (q *Quorum) RemoveObserver(node NodeID, out *Out) (Ticket, error) {
+func (q *Quorum) RemoveObserver(node NodeID, out *Output) (Ticket, error) {
 	m, ok := q.self.members.newestIncarnation(node)
 	switch {
 	case !q.Leading():
@@ -120,7 +120,7 @@ func (q *Quorum) RemoveObserver(node NodeID, out *Out) (Ticket, error) {
 }
 
 // proposeChange proposes a change that the caller has requested.
-func (q *Quorum) proposeChange(c change, out *Out) (Ticket, error) {
+func (q *Quorum) proposeChange(c change, out *Output) (Ticket, error) {
 	if q.reconfig.changeInProgress {
 		return 0, ErrChangeInProgress
 	}
@@ -191,11 +191,11 @@ func (r *reconfigurer) apply(e *raftpb.Entry) {
 }
 
 // reconcile proposes the next change that is due, and reports whether it did.
-func (r *reconfigurer) reconcile(out *Out) bool {
+func (r *reconfigurer) reconcile(out *Output) bool {
 	if !r.self.isLeader() || r.changeInProgress {
 		return false
 	}
-	steps := [...]func(*Out) (change, bool){r.termMarker, r.removeSuperseded, r.demote, r.promote, r.addJoiner}
+	steps := [...]func(*Output) (change, bool){r.termMarker, r.removeSuperseded, r.demote, r.promote, r.addJoiner}
 	for _, step := range steps {
 		if c, due := step(out); due {
 			return r.submit(c, 0)
@@ -211,7 +211,7 @@ func (r *reconfigurer) reconcile(out *Out) bool {
 // The incarnation that joined last need not be the live one, because a join request can be delayed for long.
 // So if the old one is active and the new one is not, the new one is removed. If it is alive after all, it
 // joins again.
-func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
+func (r *reconfigurer) removeSuperseded(*Output) (change, bool) {
 	if !r.hasSuperseded { // skip the search, since reconcile runs after every message
 		return change{}, false
 	}
@@ -253,7 +253,7 @@ func (r *reconfigurer) removeSuperseded(*Out) (change, bool) {
 // demote makes a learner of a voter that was assigned the observer role. A leader transfers
 // leadership instead of demoting itself: voters that had not learned of the demotion would
 // still count it, and could not win against entries that only it has.
-func (r *reconfigurer) demote(*Out) (change, bool) {
+func (r *reconfigurer) demote(*Output) (change, bool) {
 	for _, m := range r.self.members.members {
 		vote, assigned := r.self.members.assignedRole(nodeOf(m.id))
 		hasObserverRole := assigned && !vote
@@ -272,7 +272,7 @@ func (r *reconfigurer) demote(*Out) (change, bool) {
 }
 
 // promote makes a voter of a learner that should vote and has caught up.
-func (r *reconfigurer) promote(*Out) (change, bool) {
+func (r *reconfigurer) promote(*Output) (change, bool) {
 	for _, m := range r.self.members.members {
 		if !m.voter && r.shouldVote(m) && r.liveness.isCaughtUp(m.id) && r.liveness.hasMajorityWith(m.id) {
 			return change{kind: addVoter, id: m.id}, true
@@ -310,7 +310,7 @@ func (q *Quorum) AwaitsPromotion(m Member) bool {
 }
 
 // addJoiner adds the next acceptable joining node as a learner.
-func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
+func (r *reconfigurer) addJoiner(out *Output) (change, bool) {
 	for len(r.joinRequests) > 0 {
 		id := r.joinRequests[0]
 		r.joinRequests = r.joinRequests[1:]
@@ -332,7 +332,7 @@ func (r *reconfigurer) addJoiner(out *Out) (change, bool) {
 // rejectDuplicate handles a joiner whose node id belongs to an active member. Usually that
 // member is the joiner's own previous incarnation, so no warning is needed. Only if the member
 // is heard from after the joiner's first request are there two nodes with one id.
-func (r *reconfigurer) rejectDuplicate(joinerID, memberID uint64, out *Out) {
+func (r *reconfigurer) rejectDuplicate(joinerID, memberID uint64, out *Output) {
 	i := slices.IndexFunc(r.duplicates, func(a activity) bool { return a.id == joinerID })
 	// Only note the time of the first request. The joiner repeats it.
 	if i < 0 {
@@ -351,7 +351,7 @@ func (r *reconfigurer) rejectDuplicate(joinerID, memberID uint64, out *Out) {
 }
 
 // handleJoin queues a join request on the leader. A follower relays it to the leader.
-func (r *reconfigurer) handleJoin(m Message, out *Out) {
+func (r *reconfigurer) handleJoin(m Message, out *Output) {
 	join := m.control
 	st := r.self.raft.BasicStatus()
 	node := nodeOf(join.id)
@@ -384,7 +384,7 @@ func (r *reconfigurer) handleJoin(m Message, out *Out) {
 	}
 }
 
-func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Out) {
+func (r *reconfigurer) rejectJoin(id uint64, reason rejectReason, out *Output) {
 	if nodeOf(id) != r.self.cfg.ID {
 		r.self.sendControl(nodeOf(id), &controlMessage{kind: msgReject, id: id, reason: reason}, out)
 	}

@@ -59,7 +59,7 @@ func (w *world) until(what string, so func() bool) {
 func (w *world) commit(data string) {
 	w.t.Helper()
 	l := w.leader()
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		ticket, err := q.Propose([]byte(data), out)
 		if err != nil {
 			w.t.Fatal(err)
@@ -154,34 +154,34 @@ func TestNewIncarnationReplacesTheOld(t *testing.T) {
 func TestTwoNodesWithOneID(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3, others: 1})
 	l := w.leader()
-	twin := raftID(3, 77)
-	join := Message{From: 3, To: l.id, control: &controlMessage{kind: msgJoin, id: twin, address: "elsewhere"}}
-	var out Out
+	duplicate := raftID(3, 77)
+	join := Message{From: 3, To: l.id, control: &controlMessage{kind: msgJoin, id: duplicate, address: "elsewhere"}}
+	var out Output
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings)+len(out.Messages) != 0 {
 		t.Fatalf("it might have lost its disk just now, and the leader says %s", showOut(&out))
 	}
 	w.advance(200 * time.Millisecond) // the member is heard
-	out = Out{}
+	out = Output{}
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnDuplicate}) || len(out.Messages) != 1 || out.Messages[0].control.kind != msgReject {
 		t.Fatalf("it says %s", showOut(&out))
 	}
 	refused := out.Messages[0]
 	w.until("nobody saves anything", func() bool { return w.nodes[3].save == nil })
-	out = Out{}
+	out = Output{}
 	w.nodes[3].q.Received(refused, w.now, &out)
 	if len(out.Warnings) != 1 || out.Warnings[0] != (Warning{Node: 3, Text: warnDuplicateOther}) {
 		t.Fatalf("the other says %s", showOut(&out))
 	}
-	out = Out{}
+	out = Output{}
 	l.q.Received(join, w.now, &out)
 	if len(out.Warnings) != 0 || len(out.Messages) != 1 {
 		t.Fatalf("the second time it says %s", showOut(&out))
 	}
 	w.nodes[3].q = nil // its machine is replaced
 	w.advance(1100 * time.Millisecond)
-	w.call(w.leader(), func(q *Quorum, out *Out) { q.Received(join, w.now, out) })
+	w.call(w.leader(), func(q *Quorum, out *Output) { q.Received(join, w.now, out) })
 	w.until("the new one is a member", func() bool {
 		return slices.Contains(w.leader().q.Members(), Member{3, 77, false})
 	})
@@ -210,14 +210,14 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	w := calmWorld(t, plan{voters: 4})
 	l := w.leader()
 	gone := w.others(l)[2]
-	var out Out
+	var out Output
 	if _, err := l.q.AddVoter(gone.id, &out); !errors.Is(err, ErrAlreadyVoter) {
 		t.Fatalf("add a voter: %v", err)
 	}
 	if _, err := gone.q.RemoveVoter(gone.id, &out); !errors.Is(err, ErrNotLeader) {
 		t.Fatalf("asked of a follower: %v", err)
 	}
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
 	if w.votes(l, gone.id) {
 		t.Fatal("the ticket came back, and it votes")
 	}
@@ -235,15 +235,15 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 	}
 	w.commit("and it follows")
 	w.until("it has that", func() bool { return slices.Contains(gone.state, "and it follows") })
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.AddVoter(gone.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.AddVoter(gone.id, out) })
 	w.until("it votes", func() bool { return w.votes(w.leader(), gone.id) })
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
 	if _, err := w.leader().q.RemoveObserver(gone.id, &out); !errors.Is(err, ErrStillActive) {
 		t.Fatalf("forget it while it is there: %v", err)
 	}
 	gone.q = nil
 	w.advance(2 * time.Second)
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveObserver(gone.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveObserver(gone.id, out) })
 	if m := w.leader().q.Members(); len(m) != 3 {
 		t.Fatalf("it is forgotten, and the members are %v", m)
 	}
@@ -256,12 +256,12 @@ func TestRemovedVoterStaysRemoved(t *testing.T) {
 }
 
 // change has the leader change the members, and waits for the ticket.
-func (w *world) change(do func(q *Quorum, out *Out) (Ticket, error)) {
+func (w *world) change(do func(q *Quorum, out *Output) (Ticket, error)) {
 	w.t.Helper()
 	w.awaitTermMarker()
 	l := w.leader()
 	var mine Ticket
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		var err error
 		if mine, err = do(q, out); err != nil {
 			w.t.Fatal(err)
@@ -277,7 +277,7 @@ func (w *world) change(do func(q *Quorum, out *Out) (Ticket, error)) {
 func TestOneChangeAtATime(t *testing.T) {
 	w := calmWorld(t, plan{voters: 4, others: 1})
 	l := w.leader()
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		first, err := q.RemoveVoter(w.others(l)[0].id, out)
 		if err != nil {
 			t.Fatal(err)
@@ -295,12 +295,12 @@ func TestVotersThatAreNeededStay(t *testing.T) {
 	dead, alive := w.others(l)[0], w.others(l)[1]
 	dead.q = nil
 	w.advance(1100 * time.Millisecond)
-	var out Out
+	var out Output
 	if _, err := l.q.RemoveVoter(alive.id, &out); !errors.Is(err, ErrTooFewVoters) {
 		t.Fatalf("with one dead of three: %v", err)
 	}
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(dead.id, out) })
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(alive.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(dead.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(alive.id, out) })
 	if !l.q.IsSoleVoter() {
 		t.Fatalf("it is not the only voter:\n%s", w.show())
 	}
@@ -314,14 +314,14 @@ func TestAVoterThatWasReportedDeadIsNoMajority(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	reported, other := w.others(l)[0], w.others(l)[1]
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		q.Suspect(reported.id, w.now, out)
 		if _, err := q.RemoveVoter(other.id, out); !errors.Is(err, ErrTooFewVoters) {
 			t.Fatalf("right after the report: got %v, want %v", err, ErrTooFewVoters)
 		}
 	})
 	w.advance(300 * time.Millisecond) // the report was wrong
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(other.id, out) })
 }
 
 // Two followers each send one message while the leader waits for its disk. A message that is old when the wait ends, or
@@ -334,7 +334,7 @@ func TestQueuedMessageCountsFromItsArrival(t *testing.T) {
 		timeout := l.q.self.cfg.electionTimeout()
 		arrival := w.now.Add(time.Duration(rapid.Int64Range(0, int64(2*timeout)).Draw(rt, "arrival")))
 		age := time.Duration(rapid.Int64Range(0, 8).Draw(rt, "quarters")) * timeout / 4
-		var out Out
+		var out Output
 		if _, err := l.q.Propose([]byte("x"), &out); err != nil || !l.q.Saving() {
 			rt.Fatalf("no save is outstanding: %v", err)
 		}
@@ -366,9 +366,9 @@ func TestANewLeaderKeepsTheVotersThatAreNeeded(t *testing.T) {
 	dead := w.others(old)[0]
 	dead.q = nil
 	w.advance(1100 * time.Millisecond)
-	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.call(old, func(q *Quorum, out *Output) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != old })
-	w.call(w.leader(), func(q *Quorum, out *Out) {
+	w.call(w.leader(), func(q *Quorum, out *Output) {
 		if _, err := q.RemoveVoter(old.id, out); !errors.Is(err, ErrTooFewVoters) {
 			t.Fatalf("with one dead of three: %v", err)
 		}
@@ -379,7 +379,7 @@ func TestLeaderThatIsRemovedHandsOver(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	at := w.now
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(l.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(l.id, out) })
 	w.until("another leads, and the old one does not vote", func() bool {
 		n := w.leader()
 		return n != nil && n != l && !w.votes(n, l.id)
@@ -395,7 +395,7 @@ func TestResignedLeaderIsReplacedAtOnce(t *testing.T) {
 	w := calmWorld(t, plan{voters: 3})
 	l := w.leader()
 	at := w.now
-	w.call(l, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.call(l, func(q *Quorum, out *Output) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != l })
 	if d := w.now.Sub(at); d > 100*time.Millisecond {
 		t.Fatalf("that took %v", d)
@@ -416,7 +416,7 @@ func TestTransferToAVoterWithAnOldCommitIndex(t *testing.T) {
 	}
 	w.commit("only the leader knows that this is committed")
 	at := w.now
-	w.call(l, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.call(l, func(q *Quorum, out *Output) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { n := w.leader(); return n != nil && n != l })
 	if d := w.now.Sub(at); d > 100*time.Millisecond {
 		t.Fatalf("that took %v", d)
@@ -429,7 +429,7 @@ func TestLearnersAreNotCounted(t *testing.T) {
 	for _, a := range w.others(l) {
 		a.cut = true
 	}
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		ticket, err := q.Propose([]byte("by learners"), out)
 		if err != nil {
 			t.Fatal(err)
@@ -468,10 +468,10 @@ func TestPromotionWaitsForCatchUp(t *testing.T) {
 	}
 	w.filter = func(m Message) bool { // the old one is not dead after all
 		if m.From == a.id && m.raftMessage != nil && m.raftMessage.GetTo() == w.leader().q.self.id {
-			twin := from(a, w.leader(), &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()})
+			duplicate := from(a, w.leader(), &raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum()})
 			id := raftID(a.id, old)
-			twin.raftMessage.From = &id
-			w.send(twin)
+			duplicate.raftMessage.From = &id
+			w.send(duplicate)
 		}
 		return true
 	}
@@ -482,13 +482,13 @@ func TestPromotionWaitsForCatchUp(t *testing.T) {
 	w.filter = nil
 	w.awaitHealthy()
 
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(a.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(a.id, out) })
 	w.filter = stuck(a.id)
 	for range maxPromotionLag + 1 {
 		w.commit("x")
 		w.acknowledged = nil
 	}
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.AddVoter(a.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.AddVoter(a.id, out) })
 	w.advance(5 * time.Second)
 	if w.votes(w.leader(), a.id) {
 		t.Fatal("it votes, and has nothing")
@@ -548,7 +548,7 @@ func TestJoinIsRelayedOnce(t *testing.T) {
 		from NodeID
 		to   []NodeID
 	}{{7, []NodeID{l.id}}, {b.id, nil}} {
-		var out Out
+		var out Output
 		a.q.Received(Message{From: c.from, To: a.id, control: join}, w.now, &out)
 		var to []NodeID
 		for _, m := range out.Messages {
@@ -567,7 +567,7 @@ func TestLostChangeIsForgotten(t *testing.T) {
 	gone := w.others(l)[0]
 	l.cut = true
 	var ticket Ticket
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		var err error
 		if ticket, err = q.RemoveVoter(gone.id, out); err != nil {
 			t.Fatal(err)
@@ -583,14 +583,14 @@ func TestLostChangeIsForgotten(t *testing.T) {
 	}
 	w.until("the first leads again", func() bool {
 		if n := w.leader(); n != nil && n != l {
-			w.call(n, func(q *Quorum, out *Out) {
+			w.call(n, func(q *Quorum, out *Output) {
 				q.self.raft.TransferLeader(l.q.self.id)
 				q.run(out)
 			})
 		}
 		return w.leader() == l
 	})
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(gone.id, out) })
 }
 
 // A node that reaches only a follower cannot help the leader commit.
@@ -600,7 +600,7 @@ func TestRelayedJoinDoesNotCountTowardsMajority(t *testing.T) {
 	relay, unreachable := w.others(l)[0], w.others(l)[1]
 	unreachable.cut = true
 	w.advance(2 * l.q.self.cfg.electionTimeout())
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		join := &controlMessage{kind: msgJoin, id: unreachable.q.self.id}
 		q.Received(Message{From: relay.id, To: l.id, quorum: q.self.members.quorum, control: join}, w.now, out)
 		if _, err := q.RemoveVoter(relay.id, out); !errors.Is(err, ErrTooFewVoters) {
@@ -622,12 +622,12 @@ func TestTransferThatArrivesWithACommittedChange(t *testing.T) {
 		}
 		return true
 	}
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(l.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(l.id, out) })
 	isTransfer := func(m Message) bool { return m.raftMessage.GetType() == raftpb.MsgTimeoutNow }
 	w.until("the leader transfers", func() bool { return slices.ContainsFunc(held, isTransfer) })
 	w.filter = nil
 	target := w.nodes[held[slices.IndexFunc(held, isTransfer)].To]
-	w.call(target, func(q *Quorum, out *Out) {
+	w.call(target, func(q *Quorum, out *Output) {
 		for _, m := range held {
 			if m.To == target.id {
 				q.inbox.add(m)

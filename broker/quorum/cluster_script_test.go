@@ -52,7 +52,7 @@ func TestClusterScripts(t *testing.T) {
 				}
 			case "wake":
 				for _, id := range nodes() {
-					c.do(id, &text, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
+					c.do(id, &text, func(q *Quorum, out *Output) { q.Woken(c.now, out) })
 				}
 			case "pass": // until a node sends something other than a heartbeat or a join
 				c.pass(&text)
@@ -79,15 +79,15 @@ func TestClusterScripts(t *testing.T) {
 					c.nodes[id].disk, c.nodes[id].q = nil, nil
 				}
 			case "propose":
-				c.do(nodes()[0], &text, func(q *Quorum, out *Out) {
+				c.do(nodes()[0], &text, func(q *Quorum, out *Output) {
 					ticket, err := q.Propose([]byte(d.CmdArgs[1].Key), out)
 					fmt.Fprintf(&text, "ticket=%d err=%v\n", ticket, err)
 				})
 			case "read":
-				c.do(nodes()[0], &text, func(q *Quorum, out *Out) { assertNoError(q.ReadIndex(7, out)) })
+				c.do(nodes()[0], &text, func(q *Quorum, out *Output) { assertNoError(q.ReadIndex(7, out)) })
 			case "suspect":
 				ids := nodes()
-				c.do(ids[0], &text, func(q *Quorum, out *Out) { q.Suspect(ids[1], c.now, out) })
+				c.do(ids[0], &text, func(q *Quorum, out *Output) { q.Suspect(ids[1], c.now, out) })
 			case "disk":
 				for _, r := range c.nodes[nodes()[0]].disk {
 					fmt.Fprintln(&text, showRecord(r))
@@ -110,30 +110,30 @@ func (c *clusterScript) start(t *testing.T, id NodeID, text *strings.Builder) {
 	cfg := DefaultConfig(id)
 	cfg.Voters = c.voters
 	cfg.Address = fmt.Sprintf("host%d", id)
-	var out Out
+	var out Output
 	q, err := New(cfg, rand.New(rand.NewPCG(uint64(id), s.disks)), s.disk, &out)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.q = q
 	c.act(id, &out, text, false)
-	c.do(id, text, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
+	c.do(id, text, func(q *Quorum, out *Output) { q.Woken(c.now, out) })
 }
 
-func (c *clusterScript) do(id NodeID, text *strings.Builder, f func(q *Quorum, out *Out)) {
+func (c *clusterScript) do(id NodeID, text *strings.Builder, f func(q *Quorum, out *Output)) {
 	c.quietly(id, text, false, f)
 }
 
-func (c *clusterScript) quietly(id NodeID, text *strings.Builder, quiet bool, f func(q *Quorum, out *Out)) {
+func (c *clusterScript) quietly(id NodeID, text *strings.Builder, quiet bool, f func(q *Quorum, out *Output)) {
 	if c.nodes[id] == nil || c.nodes[id].q == nil {
 		return
 	}
-	var out Out
+	var out Output
 	f(c.nodes[id].q, &out)
 	c.act(id, &out, text, quiet)
 }
 
-func (c *clusterScript) act(id NodeID, out *Out, text *strings.Builder, quiet bool) {
+func (c *clusterScript) act(id NodeID, out *Output, text *strings.Builder, quiet bool) {
 	s := c.nodes[id]
 	c.way = append(c.way, out.Messages...)
 	for _, line := range strings.Split(strings.TrimSpace(showOut(out)), "\n") {
@@ -146,7 +146,7 @@ func (c *clusterScript) act(id NodeID, out *Out, text *strings.Builder, quiet bo
 			s.disk = nil
 		}
 		s.disk = append(slices.Clip(s.disk), out.Save.Records...)
-		c.quietly(id, text, quiet, func(q *Quorum, out *Out) { q.Saved(out) })
+		c.quietly(id, text, quiet, func(q *Quorum, out *Output) { q.Saved(out) })
 	}
 }
 
@@ -164,7 +164,7 @@ func (c *clusterScript) deliver(text *strings.Builder, quiet bool) {
 	way := c.way
 	c.way = nil
 	for _, m := range way {
-		c.quietly(m.To, text, quiet, func(q *Quorum, out *Out) { q.Received(m, c.now, out) })
+		c.quietly(m.To, text, quiet, func(q *Quorum, out *Output) { q.Received(m, c.now, out) })
 	}
 }
 
@@ -184,7 +184,7 @@ func (c *clusterScript) pass(text *strings.Builder) {
 		before := len(c.way)
 		for _, id := range ids {
 			if c.nodes[id].q.NextWake() <= c.now {
-				c.do(id, &news, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
+				c.do(id, &news, func(q *Quorum, out *Output) { q.Woken(c.now, out) })
 			}
 		}
 		matters := slices.ContainsFunc(c.way[before:], func(m Message) bool { return m.raftMessage != nil })
@@ -210,7 +210,7 @@ func (c *clusterScript) live(d time.Duration, text *strings.Builder) {
 		var news strings.Builder
 		for id := range NodeID(10) {
 			if s := c.nodes[id]; s != nil && s.q != nil && s.q.NextWake() <= c.now {
-				c.quietly(id, &news, true, func(q *Quorum, out *Out) { q.Woken(c.now, out) })
+				c.quietly(id, &news, true, func(q *Quorum, out *Output) { q.Woken(c.now, out) })
 			}
 		}
 		for len(c.way) > 0 {

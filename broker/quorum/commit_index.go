@@ -21,7 +21,7 @@ import (
 
 // sendCommitIndex responds to a vote request if there is no leader and the candidate's log
 // reaches this node's commit index.
-func (n *localNode) sendCommitIndex(m Message, out *Out) {
+func (n *localNode) sendCommitIndex(m Message, out *Output) {
 	st := n.raft.BasicStatus()
 	commit := min(st.GetCommit(), n.lastIndex())
 	if !n.bootstrapped() || st.Lead != raft.None || m.raftMessage.GetIndex() < commit {

@@ -23,7 +23,7 @@ func TestRepeatedAppendAdvancesTheCommitIndex(t *testing.T) {
 	assertNoError(err)
 	for _, e := range entries {
 		m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), Index: &last, LogTerm: e.Term, Entries: entries, Commit: e.Index}
-		w.call(follower, func(q *Quorum, out *Out) { q.Received(from(leader, follower, m), w.now, out) })
+		w.call(follower, func(q *Quorum, out *Output) { q.Received(from(leader, follower, m), w.now, out) })
 		w.advance(20 * time.Millisecond)
 		if got := follower.q.Applied(); got != Index(e.GetIndex()) {
 			t.Fatalf("applied %d, want %d", got, e.GetIndex())
@@ -34,7 +34,7 @@ func TestRepeatedAppendAdvancesTheCommitIndex(t *testing.T) {
 // electAfterChange has the leader append a membership change of the given number of entries, and then one more entry, which
 // only ahead receives. Only the informed nodes learn that the change is committed. The leader then falls silent, and the
 // others must elect a new one.
-func (w *world) electAfterChange(change func(*Quorum, *Out) (Ticket, error), entries uint64, ahead *actor, informed func(NodeID) bool) {
+func (w *world) electAfterChange(change func(*Quorum, *Output) (Ticket, error), entries uint64, ahead *actor, informed func(NodeID) bool) {
 	l := w.leader()
 	index := l.q.self.lastIndex() + entries
 	w.filter = func(m Message) bool {
@@ -48,7 +48,7 @@ func (w *world) electAfterChange(change func(*Quorum, *Out) (Ticket, error), ent
 		}
 		return true
 	}
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		ticket, err := change(q, out)
 		if err != nil {
 			w.t.Fatal(err)
@@ -56,7 +56,7 @@ func (w *world) electAfterChange(change func(*Quorum, *Out) (Ticket, error), ent
 		l.proposals[ticket] = ""
 	})
 	w.until("the change is appended", func() bool { return l.q.self.lastIndex() >= index })
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		ticket, err := q.Propose([]byte("next"), out)
 		if err != nil {
 			w.t.Fatal(err)
@@ -77,15 +77,15 @@ func (w *world) electAfterChange(change func(*Quorum, *Out) (Ticket, error), ent
 func TestElectionWhenOnlyTheDemotedVoterKnows(t *testing.T) {
 	w := calmWorld(t, plan{voters: 4, recovery: true})
 	demoted := w.others(w.leader())[0]
-	demote := func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(demoted.id, out) }
+	demote := func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(demoted.id, out) }
 	w.electAfterChange(demote, 1, demoted, func(id NodeID) bool { return id == demoted.id })
 }
 
 func TestElectionWhenOnlyThePromotedVoterDoesNotKnow(t *testing.T) {
 	w := calmWorld(t, plan{voters: 4, recovery: true})
 	promoted := w.others(w.leader())[0]
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(promoted.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(promoted.id, out) })
 	w.advance(time.Second)
-	promote := func(q *Quorum, out *Out) (Ticket, error) { return q.AddVoter(promoted.id, out) }
+	promote := func(q *Quorum, out *Output) (Ticket, error) { return q.AddVoter(promoted.id, out) }
 	w.electAfterChange(promote, 2, promoted, func(id NodeID) bool { return id != promoted.id })
 }

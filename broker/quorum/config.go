@@ -20,7 +20,7 @@ type Config struct {
 	// it has data of an existing cluster.
 	NoBootstrap bool
 	// Address is where other nodes reach this one. It is opaque to this package, which passes
-	// it to the leader's Out.Joining when this node joins.
+	// it to the leader's Output.Joining when this node joins.
 	Address string
 	// Tick is the heartbeat interval and the unit of the election timers. Kafka's
 	// controller.quorum.election.timeout.ms corresponds to ElectionTicks times Tick.

@@ -99,7 +99,7 @@ func (e *election) isSuccessor() bool {
 // is the leader, this node forgets it, so that it can vote for another, and campaigns early.
 // The campaign starts with a pre-vote, which has no effect if a majority still hears the
 // leader. No change of the voters relies on the node until it is heard from again.
-func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
+func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Output) {
 	q.self.now = now
 	q.liveness.recordDown(node)
 	q.election.suspect(node)
@@ -109,7 +109,7 @@ func (q *Quorum) Suspect(node NodeID, now clock.Instant, out *Out) {
 // Resign transfers leadership to another active voter, if there is one, as before a controlled
 // shutdown. The leader accepts no proposals until the transfer ends, which takes at most an
 // election timeout. On other nodes Resign does nothing.
-func (q *Quorum) Resign(now clock.Instant, out *Out) {
+func (q *Quorum) Resign(now clock.Instant, out *Output) {
 	q.self.now = now
 	if q.Leading() {
 		q.reconfig.transferLeadership()

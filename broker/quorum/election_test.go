@@ -50,14 +50,14 @@ func TestLateMessagesOfADeadLeader(t *testing.T) {
 	}
 	w.until("it says something", func() bool { return len(last) > 0 })
 	w.until("nothing is saved", func() bool { return a.save == nil })
-	w.call(a, func(q *Quorum, out *Out) {
+	w.call(a, func(q *Quorum, out *Output) {
 		q.Suspect(l.id, w.now, out)
 		q.Received(last[0], w.now, out)
 	})
 	if a.q.Leader().Node != NoNode {
 		t.Fatal("it follows the dead")
 	}
-	w.call(a, func(q *Quorum, out *Out) { q.Received(last[0], w.now.Add(100*time.Millisecond), out) })
+	w.call(a, func(q *Quorum, out *Output) { q.Received(last[0], w.now.Add(100*time.Millisecond), out) })
 	if a.q.Leader().Node != l.id {
 		t.Fatal("it does not believe that who speaks a tick later is alive")
 	}
@@ -69,7 +69,7 @@ func TestWrongSuspicionChangesNothing(t *testing.T) {
 	l := w.leader()
 	term := l.q.Leader().Term
 	for _, a := range w.others(l)[:2] {
-		w.call(a, func(q *Quorum, out *Out) { q.Suspect(l.id, w.now, out) })
+		w.call(a, func(q *Quorum, out *Output) { q.Suspect(l.id, w.now, out) })
 	}
 	w.advance(3 * time.Second)
 	if w.leader() != l || l.q.Leader().Term != term {
@@ -98,7 +98,7 @@ func TestReadsOfADeposedLeaderFail(t *testing.T) {
 	}
 	w.read(w.leader())
 	w.until("it is answered", func() bool { return w.reads == 1 })
-	if err := old.q.ReadIndex(9, new(Out)); err == nil {
+	if err := old.q.ReadIndex(9, new(Output)); err == nil {
 		t.Fatal("who follows takes reads")
 	}
 }
@@ -111,7 +111,7 @@ func TestReadsOfTheLastVoterAreAnswered(t *testing.T) {
 		return m.raftMessage == nil || m.raftMessage.GetType() != raftpb.MsgHeartbeatResp
 	}
 	w.read(l)
-	w.change(func(q *Quorum, out *Out) (Ticket, error) { return q.RemoveVoter(other.id, out) })
+	w.change(func(q *Quorum, out *Output) (Ticket, error) { return q.RemoveVoter(other.id, out) })
 	if !l.q.IsSoleVoter() || w.reads != 1 || len(l.reads) > 0 {
 		t.Fatalf("sole voter: %t; %d reads completed, and %d are pending", l.q.IsSoleVoter(), w.reads, len(l.reads))
 	}
@@ -183,7 +183,7 @@ func TestSnapshotsAreForThoseFarBehind(t *testing.T) {
 			w.commit("x")
 			w.acknowledged = w.acknowledged[:0]
 		}
-		w.call(l, func(q *Quorum, out *Out) { q.Compact(q.Applied(), []byte(`["x"]`), out) })
+		w.call(l, func(q *Quorum, out *Output) { q.Compact(q.Applied(), []byte(`["x"]`), out) })
 		w.advance(time.Second)
 		w.start(a)
 		w.until("it has all", func() bool { return a.q.Applied() == w.top })

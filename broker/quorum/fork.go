@@ -117,7 +117,7 @@ func (f *forkDetector) verifySender(m Message) bool {
 
 // checkLeader handles a leader's response to a query. If resp.forked is not set, it tries to verify the leader.
 // Otherwise the leader's log contradicts this one, and it records a fork unless that leader can be ignored.
-func (f *forkDetector) checkLeader(resp *queryResponse, out *Out) {
+func (f *forkDetector) checkLeader(resp *queryResponse, out *Output) {
 	if !resp.forked {
 		f.verify(leaderSession{resp.id, resp.term, resp.nonce}, resp.log)
 		return

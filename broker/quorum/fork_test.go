@@ -90,7 +90,7 @@ func TestNewerNodeDoesNotFollowARestoredMajority(t *testing.T) {
 			l := w.leader()
 			if c.snapshot {
 				data, _ := json.Marshal(l.state)
-				w.call(l, func(q *Quorum, out *Out) { q.Compact(q.Applied(), data, out) })
+				w.call(l, func(q *Quorum, out *Output) { q.Compact(q.Applied(), data, out) })
 			}
 			w.advance(3 * time.Second)
 			before, led := slices.Clone(newer.disk), l.q.Leader()
@@ -151,7 +151,7 @@ func TestFormerSoleVoterDoesNotStopTheMajority(t *testing.T) {
 	before := slices.Clone(first.disk)
 	for _, a := range w.nodes[1:] {
 		w.until("it votes", func() bool {
-			w.call(first, func(q *Quorum, out *Out) { _, _ = q.AddVoter(a.id, out) })
+			w.call(first, func(q *Quorum, out *Output) { _, _ = q.AddVoter(a.id, out) })
 			return w.votes(first, a.id)
 		})
 	}

@@ -24,7 +24,7 @@ func FuzzReplay(f *testing.F) {
 		append([]byte{kindChange, 2, 2}, change{kind: addLearner, id: raftID(2, 5), role: keepRole}.encode()...))
 	f.Add(encodeIdentity(self), hardState{7, 0, 0}.encode(), hardState{8, 0, 0}.encode(), hardState{9, 0, 0}.encode())
 	f.Fuzz(func(t *testing.T, a, b, c, d []byte) {
-		var out Out
+		var out Output
 		q, err := New(DefaultConfig(1), rand.New(rand.NewPCG(1, 1)), [][]byte{a, b, c, d}, &out)
 		if err != nil {
 			return
@@ -106,7 +106,7 @@ func (v *victim) elect(t testing.TB) {
 	for range 40 {
 		v.now = v.now.Add(100 * time.Millisecond)
 		v.said = nil
-		v.do(t, func(q *Quorum, out *Out) { q.Woken(v.now, out) })
+		v.do(t, func(q *Quorum, out *Output) { q.Woken(v.now, out) })
 		for len(v.said) > 0 && !v.q.Leading() {
 			m := v.said[0].raftMessage
 			if v.said = v.said[1:]; m == nil {
@@ -124,16 +124,16 @@ func (v *victim) elect(t testing.TB) {
 			default:
 				continue
 			}
-			v.do(t, func(q *Quorum, out *Out) {
+			v.do(t, func(q *Quorum, out *Output) {
 				q.Received(Message{From: nodeOf(m.GetTo()), To: q.self.cfg.ID, quorum: q.self.members.quorum, raftMessage: answer}, v.now, out)
 			})
 		}
 	}
 }
 
-func (v *victim) do(t testing.TB, f func(q *Quorum, out *Out)) {
+func (v *victim) do(t testing.TB, f func(q *Quorum, out *Output)) {
 	for {
-		var out Out
+		var out Output
 		f(v.q, &out)
 		v.said = append(v.said, out.Messages...)
 		if out.Save == nil {
@@ -148,7 +148,7 @@ func (v *victim) do(t testing.TB, f func(q *Quorum, out *Out)) {
 			}
 			v.size++
 		}
-		f = func(q *Quorum, out *Out) { q.Saved(out) }
+		f = func(q *Quorum, out *Output) { q.Saved(out) }
 	}
 }
 
@@ -213,7 +213,7 @@ func feedCorruptMessages(t *testing.T, script []byte, told []Message, disks [][]
 	cfg := DefaultConfig(nodeOf(ids[state]))
 	cfg.Voters = []NodeID{0, 1, 2}
 	v := &victim{}
-	var out Out
+	var out Output
 	q, err := New(cfg, rand.New(rand.NewPCG(1, 1)), disks[state], &out)
 	if err != nil {
 		t.Fatal(err)
@@ -225,17 +225,17 @@ func feedCorruptMessages(t *testing.T, script []byte, told []Message, disks [][]
 		}
 		v.size++
 	}
-	v.do(t, func(q *Quorum, out *Out) { q.Woken(0, out) })
+	v.do(t, func(q *Quorum, out *Output) { q.Woken(0, out) })
 	for len(s) > 0 {
 		if b := next(); b >= 0xe0 {
 			v.now = v.now.Add(time.Duration(b&0x1f) * 100 * time.Millisecond)
-			v.do(t, func(q *Quorum, out *Out) { q.Woken(v.now, out) })
+			v.do(t, func(q *Quorum, out *Output) { q.Woken(v.now, out) })
 			continue
 		} else if b >= 0xd8 {
 			if b&4 == 0 {
 				v.elect(t)
 			}
-			v.do(t, func(q *Quorum, out *Out) {
+			v.do(t, func(q *Quorum, out *Output) {
 				q.Suspect(NodeID(b&3), v.now, out)
 				_, _ = q.Propose([]byte("x"), out)
 				_ = q.ReadIndex(1, out)
@@ -245,7 +245,7 @@ func feedCorruptMessages(t *testing.T, script []byte, told []Message, disks [][]
 		}
 		m, err := UnmarshalMessage(corruptMessage(told[int(next())%len(told)], v.q, next).Marshal())
 		if err == nil {
-			v.do(t, func(q *Quorum, out *Out) { q.Received(m, v.now, out) })
+			v.do(t, func(q *Quorum, out *Output) { q.Received(m, v.now, out) })
 		}
 	}
 	q.Status(v.now)

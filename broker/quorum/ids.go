@@ -18,7 +18,7 @@ type Index uint64
 type Term uint64
 
 // Ticket identifies a proposal or a read. A proposal's ticket appears exactly once, in
-// Out.Committed, Out.Lost or Out.Unknown. No ticket is 0.
+// Output.Committed, Output.Lost or Output.Unknown. No ticket is 0.
 type Ticket uint64
 
 // raftID returns a member's id in raft. The low 32 bits are the node id plus one. The next 31

@@ -39,7 +39,7 @@ type localNode struct {
 	members           membership     // at applied
 	membershipHistory []membershipAt // the memberships since compacted; the last is members
 
-	// leader is the latest value of Out.Leader. It may lag behind raft's own state.
+	// leader is the latest value of Output.Leader. It may lag behind raft's own state.
 	leader Leader
 	warned []Warning // since leader last changed
 }
@@ -51,7 +51,7 @@ type membershipAt struct {
 }
 
 // load starts raft from state that is durable, or will be with the next Save.
-func (n *localNode) load(saved savedState, out *Out) error {
+func (n *localNode) load(saved savedState, out *Output) error {
 	n.hardState = saved.hardState
 	n.store = raft.NewMemoryStorage()
 	n.members = saved.snapshot.members
@@ -91,7 +91,7 @@ func (n *localNode) startRaft(ms *membership) error {
 	return nil
 }
 
-// isLeader reports whether Out.Leader has named this node.
+// isLeader reports whether Output.Leader has named this node.
 func (n *localNode) isLeader() bool { return n.leader.Node == n.cfg.ID }
 
 // bootstrapped reports whether this node belongs to a quorum.
@@ -204,15 +204,17 @@ func isLeaderMessage(m *raftpb.Message) bool {
 	return false
 }
 
-func (n *localNode) sendControl(to NodeID, c *controlMessage, out *Out) {
+func (n *localNode) sendControl(to NodeID, c *controlMessage, out *Output) {
 	out.Messages = append(out.Messages, Message{From: n.cfg.ID, To: to, quorum: n.members.quorum, control: c})
 }
 
 // warn adds a warning to out, unless it was already given under the current leader. Peers can cause warnings, so their
 // number per leader is limited to maxConfigured, like other lists that peers can grow.
-func (n *localNode) warn(node NodeID, text string, out *Out) { n.warnWithDetail(node, text, "", out) }
+func (n *localNode) warn(node NodeID, text string, out *Output) {
+	n.warnWithDetail(node, text, "", out)
+}
 
-func (n *localNode) warnWithDetail(node NodeID, text, detail string, out *Out) {
+func (n *localNode) warnWithDetail(node NodeID, text, detail string, out *Output) {
 	w := Warning{node, text, detail}
 	for _, old := range n.warned {
 		if old.Node == node && old.Text == text {

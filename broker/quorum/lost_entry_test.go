@@ -17,7 +17,7 @@ func isType(m Message, t raftpb.MessageType) bool {
 func acknowledged(w *world, data string) bool { return slices.Contains(w.acknowledged, data) }
 
 func proposeData(w *world, a *actor, data string) {
-	w.call(a, func(q *Quorum, out *Out) {
+	w.call(a, func(q *Quorum, out *Output) {
 		ticket, err := q.Propose([]byte(data), out)
 		assertNoError(err)
 		a.proposals[ticket] = data
@@ -36,7 +36,7 @@ func TestRestartWithTwoUncommittedChanges(t *testing.T) {
 			d.cut, e.cut = true, true
 			w.advance(2 * time.Second)
 			for _, x := range []*actor{d, e} {
-				w.call(a, func(q *Quorum, out *Out) {
+				w.call(a, func(q *Quorum, out *Output) {
 					ticket, err := q.AddVoter(x.id, out)
 					assertNoError(err)
 					a.proposals[ticket] = ""
@@ -106,7 +106,7 @@ func TestLeaderDoesNotEndRecoveryWhileACandidateHoldsAForgottenVote(t *testing.T
 		}
 		return m.From != d.id && m.To != d.id || m.From == a.id || m.To == a.id
 	}
-	w.call(d, func(q *Quorum, out *Out) {
+	w.call(d, func(q *Quorum, out *Output) {
 		q.Received(from(l, d, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}), w.now, out)
 	})
 	w.until("A votes for D", func() bool {

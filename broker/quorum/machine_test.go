@@ -28,7 +28,7 @@ type loneMachine struct {
 func (m *loneMachine) open(t *rapid.T) {
 	m.save, m.state, m.proposed = nil, nil, map[Ticket]string{}
 	m.started++
-	var out Out
+	var out Output
 	q, err := New(DefaultConfig(1), rand.New(rand.NewPCG(m.started, 0)), m.disk, &out)
 	if err != nil {
 		t.Fatalf("disk %v: %v", m.show(), err)
@@ -44,7 +44,7 @@ func (m *loneMachine) show() (lines []string) {
 	return lines
 }
 
-func (m *loneMachine) act(t *rapid.T, out *Out) {
+func (m *loneMachine) act(t *rapid.T, out *Output) {
 	if out.Save != nil {
 		m.save = out.Save
 	}
@@ -86,13 +86,13 @@ func (m *loneMachine) act(t *rapid.T, out *Out) {
 
 func (m *loneMachine) Wake(t *rapid.T) {
 	m.now += clock.Instant(rapid.IntRange(0, 2_000_000_000).Draw(t, "ns"))
-	var out Out
+	var out Output
 	m.q.Woken(m.now, &out)
 	m.act(t, &out)
 }
 
 func (m *loneMachine) Propose(t *rapid.T) {
-	var out Out
+	var out Output
 	m.next++
 	data := string(rune('a'+m.next%26)) + string(rune('0'+m.next%10))
 	ticket, err := m.q.Propose([]byte(data), &out)
@@ -111,7 +111,7 @@ func (m *loneMachine) Saved(t *rapid.T) {
 	}
 	m.write(len(m.save.Records))
 	m.save = nil
-	var out Out
+	var out Output
 	m.q.Saved(&out)
 	m.act(t, &out)
 }
@@ -131,7 +131,7 @@ func (m *loneMachine) Compact(t *rapid.T) {
 		t.Skip()
 	}
 	data, _ := json.Marshal(m.state)
-	var out Out
+	var out Output
 	m.q.Compact(m.q.Applied(), data, &out)
 	m.act(t, &out)
 }

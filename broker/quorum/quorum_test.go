@@ -10,29 +10,29 @@ import (
 
 // leaderOfThree is the leader of a cluster without faults, and what it says
 // when something is proposed.
-func leaderOfThree(t testing.TB) (*Quorum, Out) {
+func leaderOfThree(t testing.TB) (*Quorum, Output) {
 	w := newWorld(t, 1, plan{voters: 3, reliable: true}, io.Discard)
 	for range 100 {
 		w.advance(100 * time.Millisecond)
 		if l := w.leader(); l != nil && l.q.writer.inFlight == nil {
-			var out Out
+			var out Output
 			if _, err := l.q.Propose([]byte("x"), &out); err != nil {
 				t.Fatal(err)
 			}
-			out = Out{}
+			out = Output{}
 			l.q.Saved(&out)
 			return l.q, out
 		}
 	}
 	t.Fatal("nobody leads")
-	return nil, Out{}
+	return nil, Output{}
 }
 
 func TestLeaderWithoutMajorityStepsDown(t *testing.T) {
 	q, _ := leaderOfThree(t)
 	now := q.NextWake()
 	for range 3 * DefaultConfig(0).ElectionTicks {
-		var out Out
+		var out Output
 		q.Woken(now, &out)
 		if !q.Leading() {
 			return
@@ -45,7 +45,7 @@ func TestLeaderWithoutMajorityStepsDown(t *testing.T) {
 func TestMessageFromNoVoterIsIgnored(t *testing.T) {
 	q, said := leaderOfThree(t)
 	m := said.Messages[0]
-	var out Out
+	var out Output
 	q.Received(Message{From: 9, To: q.self.cfg.ID, quorum: m.quorum, raftMessage: m.raftMessage}, 0, &out)
 	q.Received(m, 0, &out) // is for another
 	if s := showOut(&out); s != "" {
@@ -54,7 +54,7 @@ func TestMessageFromNoVoterIsIgnored(t *testing.T) {
 }
 
 func TestProposalMayBeTooLarge(t *testing.T) {
-	var out Out
+	var out Output
 	cfg := DefaultConfig(1)
 	cfg.MaxProposalBytes = 3
 	q, err := New(cfg, rand.New(rand.NewPCG(1, 1)), nil, &out)
@@ -75,7 +75,7 @@ func TestProposalMayBeTooLarge(t *testing.T) {
 }
 
 func BenchmarkCommitAlone(b *testing.B) {
-	var out Out
+	var out Output
 	q, err := New(DefaultConfig(1), rand.New(rand.NewPCG(1, 1)), nil, &out)
 	if err != nil {
 		b.Fatal(err)
@@ -85,7 +85,7 @@ func BenchmarkCommitAlone(b *testing.B) {
 	data := make([]byte, 100)
 	b.ReportAllocs()
 	for b.Loop() {
-		out = Out{}
+		out = Output{}
 		if _, err := q.Propose(data, &out); err != nil {
 			b.Fatal(err)
 		}

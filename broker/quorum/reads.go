@@ -23,9 +23,9 @@ type pendingRead struct {
 }
 
 // ReadIndex starts a linearizable read. ticket is the caller's id for it. Unless ReadIndex returns an error,
-// the ticket appears exactly once in Out.Reads or Out.LostReads. Everything that any leader acknowledged
+// the ticket appears exactly once in Output.Reads or Output.LostReads. Everything that any leader acknowledged
 // before this call is at or below the read's index. A sole voter completes the read at once.
-func (q *Quorum) ReadIndex(ticket Ticket, out *Out) error {
+func (q *Quorum) ReadIndex(ticket Ticket, out *Output) error {
 	if !q.Leading() {
 		return ErrNotLeader
 	}
@@ -46,7 +46,7 @@ func (r *reads) request(ticket Ticket) {
 }
 
 // complete completes the reads that raft has confirmed. A confirmation also covers all earlier requests.
-func (r *reads) complete(states []raft.ReadState, out *Out) {
+func (r *reads) complete(states []raft.ReadState, out *Output) {
 	for _, s := range states {
 		context := binary.LittleEndian.Uint64(s.RequestCtx)
 		for len(r.pending) > 0 && r.pending[0].context <= context {
@@ -58,7 +58,7 @@ func (r *reads) complete(states []raft.ReadState, out *Out) {
 
 // completeAsSoleVoter completes the reads that wait for voters which have since been
 // removed.
-func (r *reads) completeAsSoleVoter(out *Out) {
+func (r *reads) completeAsSoleVoter(out *Output) {
 	if len(r.pending) == 0 || !r.self.isSoleVoter() || !r.self.isLeader() {
 		return
 	}
@@ -70,7 +70,7 @@ func (r *reads) completeAsSoleVoter(out *Out) {
 }
 
 // failAll fails all pending reads after a change of leader.
-func (r *reads) failAll(out *Out) {
+func (r *reads) failAll(out *Output) {
 	for _, read := range r.pending {
 		out.LostReads = append(out.LostReads, read.ticket)
 	}

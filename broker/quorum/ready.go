@@ -13,7 +13,7 @@ import (
 
 // run processes queued messages, queued saves and raft's Readys until there is no work left or
 // a Save is outstanding.
-func (q *Quorum) run(out *Out) {
+func (q *Quorum) run(out *Output) {
 	for q.writer.inFlight == nil {
 		q.drainInbox(out)
 		if q.writer.processQueued(out) {
@@ -39,7 +39,7 @@ func (q *Quorum) run(out *Out) {
 
 // handleReady saves a Ready if anything in it must be durable first, and otherwise finishes
 // it.
-func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
+func (q *Quorum) handleReady(ready raft.Ready, out *Output) {
 	if !raft.IsEmptyHardState(ready.HardState) {
 		q.self.hardState = hardStateOf(ready.HardState)
 	}
@@ -58,7 +58,7 @@ func (q *Quorum) handleReady(ready raft.Ready, out *Out) {
 
 // finishReady applies a Ready's committed entries and sends its messages. Its state must be
 // durable.
-func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
+func (q *Quorum) finishReady(ready *raft.Ready, out *Output) {
 	if s := ready.Snapshot; !raft.IsEmptySnap(s) {
 		q.applySnapshot(s, out)
 	}
@@ -75,7 +75,7 @@ func (q *Quorum) finishReady(ready *raft.Ready, out *Out) {
 
 // applySnapshot passes a leader's snapshot to the caller. The outcome of proposals up to the
 // snapshot's term is unknown.
-func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
+func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Output) {
 	record, err := snapshotRecordOf(s)
 	assertNoError(err)
 	q.self.applied, q.self.appliedTerm = Index(record.index), Term(record.term)
@@ -90,7 +90,7 @@ func (q *Quorum) applySnapshot(s *raftpb.Snapshot, out *Out) {
 
 // applyEntry passes a committed entry to the caller. If this node proposed the entry, it carries the ticket by which
 // the caller identifies the proposal.
-func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
+func (q *Quorum) applyEntry(e *raftpb.Entry, out *Output) {
 	assert.That(Index(e.GetIndex()) == q.self.applied+1, "quorum: gap in committed entries")
 	firstOfTerm := q.self.appliedTerm != Term(e.GetTerm())
 	q.self.applied, q.self.appliedTerm = Index(e.GetIndex()), Term(e.GetTerm())
@@ -112,9 +112,9 @@ func (q *Quorum) applyEntry(e *raftpb.Entry, out *Out) {
 	out.Committed = append(out.Committed, entry)
 }
 
-// reportChanges sets Out.Leader and Out.Members if they have changed. This node is reported as
+// reportChanges sets Output.Leader and Output.Members if they have changed. This node is reported as
 // the leader only once it has applied an entry of its term.
-func (q *Quorum) reportChanges(out *Out) {
+func (q *Quorum) reportChanges(out *Output) {
 	st := q.self.raft.BasicStatus()
 	leader := Leader{Node: NoNode, Term: Term(st.GetTerm())}
 	if st.Lead != raft.None && (st.RaftState != raft.StateLeader || q.self.appliedTerm == leader.Term) {
@@ -144,7 +144,7 @@ func (q *Quorum) reportChanges(out *Out) {
 
 // advanceRecovery takes the next step of a restarted member's recovery (recovery.go), and reports whether
 // raft may have new work. Raft has none when it is called, so it is safe to restart it.
-func (q *Quorum) advanceRecovery(out *Out) bool {
+func (q *Quorum) advanceRecovery(out *Output) bool {
 	// Recovery stops for good after a fork: another node's log contradicts entries that are committed here.
 	if q.forks.fork != nil || !q.started {
 		return false

@@ -155,7 +155,7 @@ func TestRestartedVoterDoesNotVoteTwice(t *testing.T) {
 	old := w.leader()
 	a := w.others(old)[0]
 	before := slices.Clone(a.disk)
-	w.call(old, func(q *Quorum, out *Out) { q.Resign(w.now, out) })
+	w.call(old, func(q *Quorum, out *Output) { q.Resign(w.now, out) })
 	w.until("another leads", func() bool { return w.leader() != nil && w.leader() != old })
 	w.filter = func(m Message) bool { return m.To != a.id || m.control != nil }
 	a.restore(before)

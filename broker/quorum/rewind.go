@@ -19,7 +19,7 @@ import (
 // checkHeartbeat returns the heartbeat to pass to raft, which would commit up to its
 // index without comparing entries. If this node cannot tell that it has the leader's
 // entry there, it rejects the index and keeps its own commit index.
-func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message {
+func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Output) *raftpb.Message {
 	st := n.raft.BasicStatus()
 	commit := m.GetCommit()
 	// The heartbeat is stale, or commits nothing new.
@@ -46,7 +46,7 @@ func (n *localNode) checkHeartbeat(m *raftpb.Message, out *Out) *raftpb.Message 
 // maybeResetProgress resets a member's progress if m rejects an index that the member has
 // acknowledged, and reports whether it did. If m is merely an old, delayed rejection, the
 // needless reset costs only one probe of the member's log.
-func (n *localNode) maybeResetProgress(m *raftpb.Message, out *Out) bool {
+func (n *localNode) maybeResetProgress(m *raftpb.Message, out *Output) bool {
 	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
 		return false
 	}

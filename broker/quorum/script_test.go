@@ -22,7 +22,7 @@ func TestSingleNodeScripts(t *testing.T) {
 		)
 		self, voters := NodeID(1), []NodeID{1}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			var out Out
+			var out Output
 			var text strings.Builder
 			switch d.Cmd {
 			case "voters":
@@ -101,7 +101,7 @@ func TestSingleNodeScripts(t *testing.T) {
 	})
 }
 
-func showOut(out *Out) string {
+func showOut(out *Output) string {
 	var b strings.Builder
 	if out.Save != nil {
 		fmt.Fprintf(&b, "save replace=%t\n", out.Save.Replace)

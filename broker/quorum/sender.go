@@ -23,7 +23,7 @@ func (s *sender) tick() {
 }
 
 // send adds one of raft's messages to out.
-func (s *sender) send(m *raftpb.Message, out *Out) {
+func (s *sender) send(m *raftpb.Message, out *Output) {
 	if nodeOf(m.GetTo()) == s.self.cfg.ID {
 		return // addressed to an earlier incarnation of this node
 	}

@@ -123,7 +123,7 @@ func (d *decoder) termHistory() (h termHistory) {
 // termMarker returns the leader's term marker, and whether it is due. The marker has the form of a membership change
 // that changes no member. It is due once per term. A sole member
 // needs none, as it has no log to compare its own with.
-func (r *reconfigurer) termMarker(*Out) (change, bool) {
+func (r *reconfigurer) termMarker(*Output) (change, bool) {
 	due := !r.self.isSoleMember() && !r.self.members.terms.hasMarker(uint64(r.self.leader.Term))
 	return change{kind: keepMembers, id: r.self.id, nonce: r.self.nonce}, due
 }

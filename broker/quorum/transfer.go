@@ -72,7 +72,7 @@ func (q *Quorum) SnapshotBytesSent(node NodeID) int64 {
 
 // sendSnapshot sends a MsgSnap, in place of any transfer to the same member. It goes as one message if it is
 // small.
-func (t *transfers) sendSnapshot(m Message, out *Out) {
+func (t *transfers) sendSnapshot(m Message, out *Output) {
 	to, snapshot := m.raftMessage.GetTo(), m.raftMessage.GetSnapshot()
 	t.outgoing = slices.DeleteFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == to })
 	chunkBytes := t.self.cfg.SnapshotChunkBytes
@@ -94,7 +94,7 @@ func (t *transfers) sendSnapshot(m Message, out *Out) {
 	t.sendChunk(s, out)
 }
 
-func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
+func (t *transfers) sendChunk(s *outgoingSnapshot, out *Output) {
 	end := min(s.offset+uint64(t.self.cfg.SnapshotChunkBytes), s.id.size)
 	// NextBoundary extends the chunk so that it does not split a credential. A node can record its messages
 	// for debugging, and that recording redacts the credentials in each chunk separately.
@@ -104,7 +104,7 @@ func (t *transfers) sendChunk(s *outgoingSnapshot, out *Out) {
 }
 
 // handleChunk stores and acknowledges a chunk. After the last it returns the whole MsgSnap.
-func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
+func (t *transfers) handleChunk(m Message, out *Output) (Message, bool) {
 	c := m.control.chunk
 	in := &t.incoming
 	// Accept chunks only from the current leader, in its term.
@@ -143,7 +143,7 @@ func (t *transfers) handleChunk(m Message, out *Out) (Message, bool) {
 
 // handleChunkAck continues a transfer at the offset that the follower needs, or finishes it. It ignores an
 // acknowledgement that is not for the chunk in flight.
-func (t *transfers) handleChunkAck(c *controlMessage, out *Out) {
+func (t *transfers) handleChunkAck(c *controlMessage, out *Output) {
 	ack := c.chunk
 	i := slices.IndexFunc(t.outgoing, func(s *outgoingSnapshot) bool { return s.to == c.id && s.id == ack.id && s.offset == ack.offset })
 	if i < 0 {

@@ -18,7 +18,7 @@ func catchUp(t *testing.T, chunks bool, drop func(w *world, sent int) bool) (sen
 	w.propose(leader)
 	w.advance(time.Second)
 	state := strings.Repeat("x", 10*testChunkBytes)
-	w.call(leader, func(q *Quorum, out *Out) {
+	w.call(leader, func(q *Quorum, out *Output) {
 		q.Compact(q.Applied(), []byte(`["`+state+`"]`), out)
 	})
 	w.advance(time.Second)

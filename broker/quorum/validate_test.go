@@ -23,12 +23,12 @@ func from(a, to *actor, m *raftpb.Message) Message {
 // receive delivers a message, completes the node's saves, and returns what it sends.
 func (w *world) receive(a *actor, m Message) []Message {
 	w.until("it saves nothing", func() bool { return a.save == nil })
-	var out Out
+	var out Output
 	a.q.Received(m, w.now, &out)
 	said := out.Messages
 	for a.q.Saving() {
 		save := out.Save
-		out = Out{}
+		out = Output{}
 		a.save = save
 		a.put(len(save.Records))
 		a.q.Saved(&out)
@@ -96,7 +96,7 @@ func TestOtherQuorumIsIgnored(t *testing.T) {
 	for _, kind := range []raftpb.MessageType{raftpb.MsgVote, raftpb.MsgHeartbeat, raftpb.MsgApp} {
 		m := from(w.others(l)[1], a, &raftpb.Message{Type: kind.Enum(), Term: &term, LogTerm: &term, Index: &term})
 		m.quorum = raftID(0, 12345)
-		var out Out
+		var out Output
 		a.q.self.warned = nil
 		a.q.Received(m, w.now, &out)
 		if len(out.Messages) > 0 || out.Save != nil || len(out.Warnings) != 1 || a.q.Leader().Term >= 50 {
@@ -120,7 +120,7 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	term, index := uint64(9), uint64(100)
 	m := from(b, a, &raftpb.Message{Type: raftpb.MsgVote.Enum(), Term: &term, LogTerm: &term, Index: &index})
 	m.quorum = a.q.self.members.quorum
-	var out Out
+	var out Output
 	a.q.Received(m, w.now, &out)
 	if len(out.Messages) > 0 && out.Messages[0].raftMessage != nil || out.Save == nil {
 		t.Fatalf("it was asked for its vote, and says before it has saved it: %s", showOut(&out))
@@ -128,7 +128,7 @@ func TestLoneVoterSavesItsVoteForAnother(t *testing.T) {
 	said := slices.Clone(out.Messages)
 	a.save = out.Save
 	a.put(len(out.Save.Records))
-	out = Out{}
+	out = Output{}
 	a.q.Saved(&out)
 	for _, m := range append(said, out.Messages...) {
 		w.checkDurable(a, m)

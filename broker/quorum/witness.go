@@ -70,7 +70,7 @@ type pledge struct {
 }
 
 // Stopping reports that this process is about to end, so that a long pledge can delay nothing.
-func (q *Quorum) Stopping(now clock.Instant, out *Out) {
+func (q *Quorum) Stopping(now clock.Instant, out *Output) {
 	q.self.now, q.witness.stopping = now, true
 	q.witness.renewOrRelease(out)
 }
@@ -99,7 +99,7 @@ func (w *witness) third(id uint64) uint64 {
 }
 
 // tick lets the leader begin a pledge if a voter's process has probably ended, or has been silent for a recovery wait.
-func (w *witness) tick(isRecovered bool, out *Out) {
+func (w *witness) tick(isRecovered bool, out *Output) {
 	if w.self.isLeader() {
 		for _, a := range w.liveness.activity {
 			if a.down || w.self.now.Sub(max(a.heardAt, w.liveness.listeningSince)) >= w.self.cfg.RecoveryWait {
@@ -123,7 +123,7 @@ func (w *witness) begin(holder, absent uint64, isRecovered bool) {
 	}
 }
 
-func (w *witness) renewOrRelease(out *Out) {
+func (w *witness) renewOrRelease(out *Output) {
 	switch g := &w.given; {
 	case g.renewing:
 		g.next.length = w.length()
@@ -136,13 +136,13 @@ func (w *witness) renewOrRelease(out *Out) {
 	}
 }
 
-func (w *witness) send(kind byte, to uint64, p pledge, out *Out) {
+func (w *witness) send(kind byte, to uint64, p pledge, out *Output) {
 	w.lastSent = max(w.self.now, w.lastSent+1)
 	p.sent = stamp{w.self.nonce, w.lastSent}
 	w.self.sendControl(nodeOf(to), &controlMessage{kind: kind, id: w.self.id, pledge: p}, out)
 }
 
-func (w *witness) endRenewal(out *Out) {
+func (w *witness) endRenewal(out *Output) {
 	if w.given.renewing {
 		w.given.renewing = false
 		w.send(msgRelease, w.given.holder, pledge{}, out)
@@ -150,7 +150,7 @@ func (w *witness) endRenewal(out *Out) {
 }
 
 // admit reports whether this node's pledge lets a message through (P1). It asks for a release if another voter is back.
-func (w *witness) admit(m Message, out *Out) bool {
+func (w *witness) admit(m Message, out *Output) bool {
 	from, kind := m.senderID(), m.raftMessage.GetType()
 	// A former voter may not know of its demotion, and still campaign or lead.
 	seeksMajority := m.raftMessage != nil && kind != raftpb.MsgAppResp && kind != raftpb.MsgHeartbeatResp
@@ -162,7 +162,7 @@ func (w *witness) admit(m Message, out *Out) bool {
 	return m.raftMessage == nil || w.self.now >= w.given.until
 }
 
-func (w *witness) handle(m Message, isRecovered bool, out *Out) {
+func (w *witness) handle(m Message, isRecovered bool, out *Output) {
 	from, p, g := m.control.id, m.control.pledge, &w.given
 	if p.sent.nonce == w.lastReceived.nonce && p.sent.at <= w.lastReceived.at {
 		return // repeated or overtaken

@@ -104,7 +104,7 @@ func (w *witnessWorld) play(step []string, nodes map[string]*actor) {
 			}
 		}
 	case "drain":
-		w.call(a, func(q *Quorum, out *Out) { q.Stopping(w.clockOf(a), out) })
+		w.call(a, func(q *Quorum, out *Output) { q.Stopping(w.clockOf(a), out) })
 		w.advance(10 * time.Millisecond)
 	case "kill":
 		a.restore(a.disk)
@@ -129,7 +129,7 @@ func (w *witnessWorld) play(step []string, nodes map[string]*actor) {
 }
 
 // campaignAsFormerVoter delivers a vote request of B in one batch with the late messages, as after a slow Save.
-func (w *witnessWorld) campaignAsFormerVoter(q *Quorum, out *Out) {
+func (w *witnessWorld) campaignAsFormerVoter(q *Quorum, out *Output) {
 	b, last := w.nodes[3], q.self.lastPosition()
 	q.inbox.add(Message{From: b.id, To: q.self.cfg.ID, quorum: q.self.members.quorum, raftMessage: &raftpb.Message{
 		Type: raftpb.MsgVote.Enum(), From: new(b.saved.id), To: new(q.self.id), Term: new(q.self.hardState.term + 1),

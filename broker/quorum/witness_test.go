@@ -8,7 +8,7 @@ import (
 )
 
 func (w *world) stopCleanly(a *actor) {
-	w.call(a, func(q *Quorum, out *Out) { q.Stopping(w.clockOf(a), out) })
+	w.call(a, func(q *Quorum, out *Output) { q.Stopping(w.clockOf(a), out) })
 	a.restore(a.disk)
 }
 

@@ -124,7 +124,7 @@ func (w *witnessWorld) removeVoter(a *actor) {
 	if l == nil {
 		return
 	}
-	w.call(l, func(q *Quorum, out *Out) {
+	w.call(l, func(q *Quorum, out *Output) {
 		if ticket, err := q.RemoveVoter(a.id, out); err == nil {
 			l.proposals[ticket] = ""
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // writer decides what the quorum writes to its journal. Each write is a Save: a list of records that are appended to
-// the saved ones, or replace them all. The caller of the Quorum gets it in Out.Save, and reports the result with Saved
+// the saved ones, or replace them all. The caller of the Quorum gets it in Output.Save, and reports the result with Saved
 // or SaveFailed. At most one Save is outstanding.
 //
 // The records hold the node's identity (its raft id), a snapshot, raft's hard state (term, vote and commit index) and
@@ -46,13 +46,13 @@ type pendingSave struct {
 }
 
 // startSave issues a Save. All other work waits until it is durable.
-func (w *writer) startSave(s *pendingSave, out *Out) {
+func (w *writer) startSave(s *pendingSave, out *Output) {
 	w.inFlight = s
 	out.Save = s.save
 }
 
 // processQueued starts a queued Save or drops an obsolete one, and reports whether it did either.
-func (w *writer) processQueued(out *Out) bool {
+func (w *writer) processQueued(out *Output) bool {
 	switch {
 	case w.queuedReset:
 		w.saveReset(out)
@@ -77,7 +77,7 @@ func (w *writer) voteUnsaved() bool {
 }
 
 // saveReady saves a Ready's snapshot, hard state and entries, in that order.
-func (w *writer) saveReady(ready raft.Ready, out *Out) {
+func (w *writer) saveReady(ready raft.Ready, out *Output) {
 	s := &Save{Records: w.initialRecords, Replace: w.initialReplaces}
 	w.initialRecords, w.initialReplaces = nil, false
 	last := w.self.lastIndex() // the last index that is durable before this Save's entries
@@ -107,13 +107,13 @@ func (w *writer) saveReady(ready raft.Ready, out *Out) {
 }
 
 // saveIdentity makes a new node's raft id durable, which must precede its first message.
-func (w *writer) saveIdentity(out *Out) {
+func (w *writer) saveIdentity(out *Output) {
 	w.startSave(&pendingSave{save: &Save{Records: w.initialRecords}}, out)
 	w.initialRecords = nil
 }
 
 // saveCompaction replaces the saved records with the queued snapshot and the entries after it.
-func (w *writer) saveCompaction(out *Out) {
+func (w *writer) saveCompaction(out *Output) {
 	queued := w.queuedSnapshot
 	w.queuedSnapshot = nil
 	term, err := w.self.store.Term(uint64(queued.Index))
@@ -134,7 +134,7 @@ func (w *writer) saveCompaction(out *Out) {
 
 // saveBootstrap replaces the saved records with the identity and a snapshot of the queued initial membership.
 // It keeps any term and vote that this node already has.
-func (w *writer) saveBootstrap(out *Out) {
+func (w *writer) saveBootstrap(out *Output) {
 	ms := *w.queuedBootstrap
 	w.queuedBootstrap = nil
 	s := &Save{Replace: true, Records: [][]byte{encodeIdentity(w.self.id), bootstrapSnapshot(ms).encode()}}
@@ -145,7 +145,7 @@ func (w *writer) saveBootstrap(out *Out) {
 }
 
 // saveReset discards everything but this node's identity.
-func (w *writer) saveReset(out *Out) {
+func (w *writer) saveReset(out *Output) {
 	assert.Reached("quorum: failed bootstrap abandoned")
 	w.queuedReset = false
 	w.savedHardState = hardState{}

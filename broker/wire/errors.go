@@ -237,7 +237,7 @@ func Code(err error) int16 {
 			return errorCodes[i].kafka.Code
 		}
 	}
-	var corruption *storage.DamageError
+	var corruption *storage.CorruptionError
 	var errno syscall.Errno
 	if errors.As(err, &corruption) || errors.As(err, &errno) {
 		return kerr.KafkaStorageError.Code

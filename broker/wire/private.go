@@ -29,9 +29,9 @@ type (
 		Version     string                 // pawl's version
 		Address     string                 // the node's peer listener as host:port, or empty
 		Refused     string                 // in a response: why the connection is rejected, or empty
-		// Twin reports a duplicate node id. In a response, it is the address of another process that recently
+		// Duplicate reports a duplicate node id. In a response, it is the address of another process that recently
 		// connected with the same id, or empty.
-		Twin string
+		Duplicate string
 		// Principal and ClientHost identify the HTTP caller for whom a node connects. They are encoded only
 		// if Principal is set. See transport.DelegatedClient.
 		Principal  Principal
@@ -103,7 +103,7 @@ func (p *PeerHello) AppendTo(b []byte) []byte {
 	b = kbin.AppendString(b, p.Version)
 	b = kbin.AppendString(b, p.Address)
 	b = kbin.AppendString(b, p.Refused)
-	b = kbin.AppendString(b, p.Twin)
+	b = kbin.AppendString(b, p.Duplicate)
 	switch {
 	case p.Principal != "":
 		b = kbin.AppendString(kbin.AppendString(b, string(p.Principal)), p.ClientHost)
@@ -122,7 +122,7 @@ func (p *PeerHello) ReadFrom(src []byte) error {
 	p.Version = r.String()
 	p.Address = r.String()
 	p.Refused = r.String()
-	p.Twin = r.String()
+	p.Duplicate = r.String()
 	if len(r.Src) > 0 {
 		p.Principal = Principal(r.String())
 	}

@@ -19,9 +19,9 @@ const (
 	// TagReadIndex of a heartbeat response is the committed offset of the metadata log at
 	// the time of the response.
 	TagReadIndex = FirstTag + 1
-	// TagDamaged of a registration or a heartbeat lists the logs that have lost acknowledged
-	// records; see EncodeDamaged.
-	TagDamaged = FirstTag + 2
+	// TagCorrupt of a registration or a heartbeat lists the logs that have lost acknowledged
+	// records; see EncodeCorrupt.
+	TagCorrupt = FirstTag + 2
 	// TagExpiry of a group, in the response to an OffsetFetch for all its offsets, is the
 	// timestamp at which the first of them is due to expire.
 	TagExpiry = FirstTag + 3

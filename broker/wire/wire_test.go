@@ -358,7 +358,7 @@ func TestErrorsHaveOneCode(t *testing.T) {
 		{nil, 0},
 		{errors.New("whatever"), -1},
 		{fmt.Errorf("append: %w", storage.ErrNoSpace), 56},
-		{fmt.Errorf("read: %w", &storage.DamageError{File: "f", What: "crc"}), 56},
+		{fmt.Errorf("read: %w", &storage.CorruptionError{File: "f", What: "crc"}), 56},
 		{storage.ErrOutOfRange, 1},
 		{record.ErrInvalid, 87},
 		{record.ErrCorrupt, 2},

@@ -22,7 +22,7 @@ func whole(seeds int) (s sweepSummary, wanted map[swarm.Fault]bool) {
 			s.Reached[mark] = 1
 		}
 	}
-	for _, m := range sim.Marks() {
+	for _, m := range sim.CoveragePoints() {
 		if m.Beyond == "" {
 			s.Reached[m.Name] = 1
 		}
@@ -56,8 +56,8 @@ func TestWhatNeverHappenedIsMissedOnceThereAreSeedsEnough(t *testing.T) {
 
 func TestAMarkThatCannotBeReachedMustNotBe(t *testing.T) {
 	s, wanted := whole(1)
-	marks := sim.Marks()
-	i := slices.IndexFunc(marks, func(m sim.Mark) bool { return m.Beyond != "" })
+	marks := sim.CoveragePoints()
+	i := slices.IndexFunc(marks, func(m sim.CoveragePoint) bool { return m.Beyond != "" })
 	s.Reached[marks[i].Name] = 1
 	if got := s.coverageGaps(wanted); len(got) != 1 || !strings.Contains(got[0], marks[i].Name) {
 		t.Errorf("%q", got)

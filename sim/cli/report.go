@@ -60,8 +60,8 @@ func writeReport(cmd *cobra.Command, p plan.Plan, scenario, command, out string,
 		return fmt.Errorf("%w: %s: the load has %d records, and a report shows at most %d; lower its rate or duration",
 			errUsage, scenario, s.Records(), scenariofile.MaxReportRecords)
 	}
-	var f timeline.Film // receives the timeline of the run
-	r, err := simulate(p, sim.Options{Film: &f})
+	var f timeline.Timeline // receives the timeline of the run
+	r, err := simulate(p, sim.Options{Timeline: &f})
 	if err != nil {
 		return err
 	}
@@ -96,15 +96,15 @@ func failureStory(p plan.Plan, r *sim.Result) string {
 	if r.Events > maxStoryEvents {
 		return "\nThe run is too long for a table of its steps. Shrink it, or use the report command.\n"
 	}
-	var f timeline.Film
-	if again, err := simulate(p, sim.Options{Film: &f}); err != nil || again.Verdict != r.Verdict {
+	var f timeline.Timeline
+	if again, err := simulate(p, sim.Options{Timeline: &f}); err != nil || again.Verdict != r.Verdict {
 		return "\nThe run did not fail again, so there is no table of its steps.\n"
 	}
 	return "\n" + pages.Failure(&f)
 }
 
 // addMeasurements adds a measured run's clients and results to its timeline, and selects the partition to show first.
-func addMeasurements(f *timeline.Film, r *sim.Result) {
+func addMeasurements(f *timeline.Timeline, r *sim.Result) {
 	f.Run.Clients = append(slices.Repeat([]string{"consumer"}, int(r.Plan.Config.Load.Consumers)), "producer")
 	if m := r.Measurements; m != nil {
 		f.Run.Measured = comparison.Describe(m)

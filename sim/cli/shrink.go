@@ -26,7 +26,7 @@ type runSize struct {
 }
 
 func sizeOf(r *sim.Result) runSize {
-	return runSize{r.Plan.Config.Nodes, len(r.Plan.Turns), len(r.Plan.Faults), r.Simulated.Milliseconds(), r.Events}
+	return runSize{r.Plan.Config.Nodes, len(r.Plan.Operations), len(r.Plan.Faults), r.Simulated.Milliseconds(), r.Events}
 }
 
 // shrinkSummary describes how far a failing run was minimized.

@@ -80,7 +80,7 @@ func sweepCommand() *cobra.Command {
 	f.BoolVar(&s.details, "details", false, "also print the count of each fault effect, coverage point and exemption, and the missing pairs")
 	f.BoolVar(&s.requireCoverage, "require-marks", false, fmt.Sprintf(
 		"fail if an enabled fault never took effect (from %d seeds), "+
-			"or if a coverage point in sim/marks.txt was never reached or over %d%% of runs waived liveness (from %d seeds; a full-size run counts as ten)",
+			"or if a coverage point in sim/coverage_points.txt was never reached or over %d%% of runs waived liveness (from %d seeds; a full-size run counts as ten)",
 		minSeedsForFaults, maxWaivedPercent, minSeedsForCoverage))
 	return cmd
 }

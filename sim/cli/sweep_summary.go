@@ -129,7 +129,7 @@ func addEnabledFaults(enabled map[swarm.Fault]bool, cfg *swarm.Config) {
 }
 
 // coverageGaps returns the failures of --require-marks: enabled faults that never took effect,
-// coverage points that contradict sim/marks.txt, and too many runs without liveness checks.
+// coverage points that contradict sim/coverage_points.txt, and too many runs without liveness checks.
 func (s *sweepSummary) coverageGaps(enabled map[swarm.Fault]bool) []string {
 	var out []string
 	seeds := s.Seeds + 9*s.Sizes[swarm.Full] // a full-size run counts as ten
@@ -143,13 +143,13 @@ func (s *sweepSummary) coverageGaps(enabled map[swarm.Fault]bool) []string {
 			}
 		}
 	}
-	// In sim/marks.txt, Beyond is the reason why a point is unreachable, and Rare the reason why a
+	// In sim/coverage_points.txt, Beyond is the reason why a point is unreachable, and Rare the reason why a
 	// long sweep may miss it. A point with neither must be reached.
-	for _, m := range sim.Marks() {
+	for _, m := range sim.CoveragePoints() {
 		n := s.Reached[m.Name]
 		switch {
 		case m.Beyond != "" && n > 0:
-			out = append(out, fmt.Sprintf("coverage point %q was reached, but sim/marks.txt lists it as unreachable", m.Name))
+			out = append(out, fmt.Sprintf("coverage point %q was reached, but sim/coverage_points.txt lists it as unreachable", m.Name))
 		case m.Beyond == "" && m.Rare == "" && n == 0 && seeds >= minSeedsForCoverage:
 			out = append(out, fmt.Sprintf("coverage point %q was never reached", m.Name))
 		}

@@ -67,7 +67,7 @@ func tryCommand() *cobra.Command {
 					}
 				}
 			}
-			return t.enc.Encode(trial{Operations: len(base.Turns), CPUMS: cpu().Milliseconds()})
+			return t.enc.Encode(trial{Operations: len(base.Operations), CPUMS: cpu().Milliseconds()})
 		},
 	}
 	e.addFlags(cmd)
@@ -129,11 +129,11 @@ func (e *exhaustFlags) runWithoutFaults() (sim.Result, error) {
 		return sim.Result{}, err
 	}
 	r, err := sim.Run(plan.Of(e.seed, cfg), sim.Options{})
-	// The resulting plan lists every client operation (Turns). If there are too many, drop the
+	// The resulting plan lists every client operation (Operations). If there are too many, drop the
 	// later ones, shorten the run to match, and run it again.
-	if p := r.Plan; err == nil && e.operations > 0 && len(p.Turns) > e.operations {
-		p.Turns = p.Turns[:e.operations]
-		p.Config.DurationMillis = min(p.Config.DurationMillis, (p.Turns[e.operations-1].At + tailDuration).Milliseconds())
+	if p := r.Plan; err == nil && e.operations > 0 && len(p.Operations) > e.operations {
+		p.Operations = p.Operations[:e.operations]
+		p.Config.DurationMillis = min(p.Config.DurationMillis, (p.Operations[e.operations-1].At + tailDuration).Milliseconds())
 		r, err = sim.Run(p, sim.Options{})
 	}
 	if err == nil && r.Verdict != sim.OK {

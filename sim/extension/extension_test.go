@@ -250,13 +250,13 @@ func TestFaultPrimitives(t *testing.T) {
 		"1s slower":     func(in *extension.Injection) { in.Delay(in.Target, extension.Clients, time.Second) },
 	} {
 		t.Run(effect, func(t *testing.T) {
-			var timeline timeline.Film
+			var timeline timeline.Timeline
 			b := behaviour{
 				inject:   inject,
 				target:   func(r *extension.Run) int32 { return r.Metadata("log").Topics[0].Partitions[0].Leader },
 				workload: extension.WorkloadFuncs{Turn: func(c *extension.Client) { _, _ = c.Send(kmsg.NewPtrMetadataRequest()) }},
 			}
-			r := run(t, b, threeNodes, sim.Options{Film: &timeline})
+			r := run(t, b, threeNodes, sim.Options{Timeline: &timeline})
 			if r.Verdict != sim.OK || r.Failed+r.Unknown == 0 {
 				t.Fatalf("want a passing run in which some operations do not succeed: %s", r.Explain())
 			}

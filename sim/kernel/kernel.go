@@ -16,8 +16,8 @@ type EventType uint32
 // A Handler receives scheduled events, with the type and argument that were passed to At or
 // After.
 type Handler interface {
-	// Happen handles one event, at the time for which it was scheduled.
-	Happen(eventType EventType, arg uint64)
+	// HandleEvent handles one event, at the time for which it was scheduled.
+	HandleEvent(eventType EventType, arg uint64)
 }
 
 // Kernel runs one simulation. Its instants are global simulated time, from which the
@@ -42,7 +42,7 @@ type Kernel struct {
 type event struct {
 	// handler receives the event.
 	handler Handler
-	// arg and eventType are passed to Handler.Happen. The kernel does not interpret them.
+	// arg and eventType are passed to Handler.HandleEvent. The kernel does not interpret them.
 	arg       uint64
 	eventType EventType
 }
@@ -81,7 +81,7 @@ func (k *Kernel) Step() {
 	k.now = k.queue.Next()
 	e, _ := k.queue.PopDue(k.now)
 	k.events++
-	e.handler.Happen(e.eventType, e.arg)
+	e.handler.HandleEvent(e.eventType, e.arg)
 }
 
 // Run handles all events that are due at or before until, and advances the time to until.

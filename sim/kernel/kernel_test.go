@@ -19,7 +19,7 @@ type diary struct {
 	at   []clock.Instant
 }
 
-func (d *diary) Happen(what kernel.EventType, arg uint64) {
+func (d *diary) HandleEvent(what kernel.EventType, arg uint64) {
 	d.args = append(d.args, arg)
 	d.at = append(d.at, d.k.Now())
 }
@@ -58,7 +58,7 @@ type fountain struct {
 	back bool
 }
 
-func (f *fountain) Happen(kernel.EventType, uint64) {
+func (f *fountain) HandleEvent(kernel.EventType, uint64) {
 	f.back = f.back || f.k.Now() < f.last
 	f.last = f.k.Now()
 	for range f.rng.IntN(4) {
@@ -140,4 +140,4 @@ func BenchmarkPopAndPush(b *testing.B) {
 
 type sink struct{}
 
-func (*sink) Happen(kernel.EventType, uint64) {}
+func (*sink) HandleEvent(kernel.EventType, uint64) {}

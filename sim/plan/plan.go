@@ -23,11 +23,11 @@ import (
 type Plan struct {
 	Seed   uint64
 	Config swarm.Config
-	// Decided is set if Faults and Turns are exhaustive: no other fault is injected, and
+	// Decided is set if Faults and Operations are exhaustive: no other fault is injected, and
 	// clients start no other operation during the load phase.
-	Decided bool
-	Faults  []Fault // in order of time
-	Turns   []Turn  // in order of execution
+	Decided    bool
+	Faults     []Fault     // in order of time
+	Operations []Operation // in order of execution
 	// Scenario, if not nil, gives a measured run its layout, topics and events. The text form does not include it.
 	Scenario *scenariofile.Scenario
 	// Checks says which checks are off.
@@ -58,8 +58,8 @@ type Fault struct {
 	Call int64
 }
 
-// Turn is one operation of a client.
-type Turn struct {
+// Operation is one operation of a client.
+type Operation struct {
 	// Client is the client's name, and N numbers its turns from 1. Together they select the
 	// random stream from which the operation is drawn.
 	Client string
@@ -95,7 +95,7 @@ func (p *Plan) Validate() error {
 // Clients returns the sorted names of the clients that have turns.
 func (p *Plan) Clients() []string {
 	var out []string
-	for _, t := range p.Turns {
+	for _, t := range p.Operations {
 		if at, ok := slices.BinarySearch(out, t.Client); !ok {
 			out = slices.Insert(out, at, t.Client)
 		}

@@ -16,8 +16,8 @@ func TestAPlanIsReadAsItIsPrinted(t *testing.T) {
 	p.Decided = true
 	p.Faults = []plan.Fault{{Kind: swarm.Kill, N: 2, At: 1500 * time.Microsecond, On: 1}, {Kind: swarm.Power, At: 2 * time.Second, On: 1, Call: 17},
 		{Kind: swarm.Pause, At: 3 * time.Second, For: time.Second}}
-	p.Turns = []plan.Turn{{Client: "reader-1", N: 4, At: time.Second}, {Client: "tail", N: 1, At: 4 * time.Second}}
-	p.Turns[1].Client, p.Turns[1].Aim.Topic, p.Turns[1].Aim.Index = "commit switcher", "at", 2
+	p.Operations = []plan.Operation{{Client: "reader-1", N: 4, At: time.Second}, {Client: "tail", N: 1, At: 4 * time.Second}}
+	p.Operations[1].Client, p.Operations[1].Aim.Topic, p.Operations[1].Aim.Index = "commit switcher", "at", 2
 	text := p.String()
 	got, err := plan.Read(strings.NewReader("# a comment\n\n" + text))
 	if err != nil || !reflect.DeepEqual(got, p) {

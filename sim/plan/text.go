@@ -43,9 +43,9 @@ func (p *Plan) String() string {
 		fmt.Fprintln(&b, "skip-check", name)
 	}
 	if p.Decided {
-		fmt.Fprintf(&b, "decisions %d\n", len(p.Faults)+len(p.Turns))
+		fmt.Fprintf(&b, "decisions %d\n", len(p.Faults)+len(p.Operations))
 	}
-	turns := p.Turns
+	turns := p.Operations
 	for _, f := range p.Faults {
 		for len(turns) > 0 && turns[0].At < f.At {
 			b.WriteString(turns[0].String())
@@ -75,7 +75,7 @@ func (f Fault) String() string {
 }
 
 // String formats the turn as a line of a plan.
-func (t Turn) String() string {
+func (t Operation) String() string {
 	s := fmt.Sprintf("turn %s %d at %s", t.Client, t.N, t.At)
 	if t.Aim.Topic != "" {
 		s += fmt.Sprintf(" on %s %d", t.Aim.Topic, t.Aim.Index)
@@ -113,8 +113,8 @@ func Read(r io.Reader) (Plan, error) {
 	switch {
 	case lines.Err() != nil:
 		return p, lines.Err()
-	case decisions != len(p.Faults)+len(p.Turns):
-		return p, fmt.Errorf("%w: %d decisions, want %d", ErrPlan, len(p.Faults)+len(p.Turns), decisions)
+	case decisions != len(p.Faults)+len(p.Operations):
+		return p, fmt.Errorf("%w: %d decisions, want %d", ErrPlan, len(p.Faults)+len(p.Operations), decisions)
 	}
 	return p, p.Validate()
 }
@@ -141,9 +141,9 @@ func (p *Plan) parseLine(words []string, decisions *int) (err error) {
 		f, err = parseFault(rest)
 		p.Faults = append(p.Faults, f)
 	case "turn":
-		var t Turn
-		t, err = parseTurn(rest)
-		p.Turns = append(p.Turns, t)
+		var t Operation
+		t, err = parseOperation(rest)
+		p.Operations = append(p.Operations, t)
 	default:
 		err = fmt.Errorf("unknown decision %q", words[0])
 	}
@@ -181,8 +181,8 @@ func parseFault(words []string) (f Fault, err error) {
 	return f, err
 }
 
-// parseTurn parses "CLIENT N at TIME", optionally followed by "on TOPIC PARTITION". CLIENT may be several words.
-func parseTurn(words []string) (t Turn, err error) {
+// parseOperation parses "CLIENT N at TIME", optionally followed by "on TOPIC PARTITION". CLIENT may be several words.
+func parseOperation(words []string) (t Operation, err error) {
 	if n := len(words); n > 4 && words[n-3] == "on" {
 		index, err := strconv.ParseUint(words[n-1], 10, 31)
 		if err != nil {

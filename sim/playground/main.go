@@ -36,10 +36,10 @@ type pageRequest struct {
 // pageUpdate is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
 type pageUpdate struct {
-	Film  timeline.Increment `json:"film"`
-	Story []report.Chapter   `json:"story,omitempty"`
-	Plan  string             `json:"plan,omitempty"`
-	Hash  string             `json:"hash,omitempty"`
+	Timeline timeline.Increment `json:"film"`
+	Story    []report.Chapter   `json:"story,omitempty"`
+	Plan     string             `json:"plan,omitempty"`
+	Hash     string             `json:"hash,omitempty"`
 }
 
 func main() {
@@ -67,12 +67,12 @@ func play(text string) error {
 
 	var streamer timeline.Streamer
 	var request pageRequest // the latest one
-	r, err := sim.Run(p, sim.Options{Film: &streamer.Film, Visit: func(next clock.Instant) (faults []plan.Fault) {
+	r, err := sim.Run(p, sim.Options{Timeline: &streamer.Timeline, Visit: func(next clock.Instant) (faults []plan.Fault) {
 		if request.Until == 0 {
 			request.Until = next - 1 // the first update covers the setup before the load
 		}
 		for next > request.Until {
-			send(pageUpdate{Film: streamer.Next(request.Until)})
+			send(pageUpdate{Timeline: streamer.Next(request.Until)})
 			request = <-requests
 			for _, f := range request.Faults {
 				kinds, err := swarm.ParseFaults(f.Kind)
@@ -87,7 +87,7 @@ func play(text string) error {
 	if err != nil {
 		return err
 	}
-	send(pageUpdate{Film: streamer.Next(r.At), Story: report.Story(&streamer.Film), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
+	send(pageUpdate{Timeline: streamer.Next(r.At), Story: report.Story(&streamer.Timeline), Plan: r.Plan.String(), Hash: fmt.Sprintf("%016x", r.Hash)})
 	return nil
 }
 

@@ -385,7 +385,7 @@ func (n *Net) enqueue(c *conn, from Side, p packet) {
 		s.path.disturbedUntil = max(s.path.disturbedUntil, p.due)
 	}
 	s.queue = append(s.queue, p)
-	n.kernel.At(p.due, n, kernel.EventType(from), uint64(c.id)) // calls Happen
+	n.kernel.At(p.due, n, kernel.EventType(from), uint64(c.id)) // calls HandleEvent
 }
 
 // resume schedules the packets that were waiting for a fault on the path to end.
@@ -422,10 +422,10 @@ func (s *stream) capDue(by clock.Instant) {
 	s.lastDue = min(s.lastDue, by)
 }
 
-// Happen implements kernel.Handler. It delivers the packets that are due in one direction of one connection:
+// HandleEvent implements kernel.Handler. It delivers the packets that are due in one direction of one connection:
 // from is the sending Side, and id the ConnID. A packet that cannot pass stays queued, with all those behind
 // it, until resume schedules another event.
-func (n *Net) Happen(from kernel.EventType, id uint64) {
+func (n *Net) HandleEvent(from kernel.EventType, id uint64) {
 	c := n.conns[ConnID(id)]
 	if c == nil {
 		return

@@ -49,7 +49,7 @@ func (b *builder) constrainCluster() {
 		b.invalid("some faults need more than one node", b.without(needsPeers))
 	}
 	if b.Nodes == 1 && b.LossyTopic().Unclean() {
-		b.invalid("unclean elections need more than one node", zero(&b.Lax))
+		b.invalid("unclean elections need more than one node", zero(&b.Lossy))
 	}
 	if b.Nodes == 1 && b.VoterChurners() > 0 {
 		b.invalid("voter changes need more than one node", zero(&b.Hasty))
@@ -112,7 +112,7 @@ func (b *builder) constrainDataLoss() {
 	unmodelled := func(f Fault) bool { return f.Destroys() && (f != Wipe || b.Measured()) }
 	if b.hasUnsyncedTopic() && b.Nodes > 1 && b.hasFault(unmodelled) {
 		b.unsupported("with pawl.flush=os, a fault that destroys data may take the only synced copy of a record",
-			func() { b.Lax, b.Load.Unsynced = min(b.Lax, int64(UncleanByConfig)), 0 }, b.without(unmodelled))
+			func() { b.Lossy, b.Load.Unsynced = min(b.Lossy, int64(UncleanByConfig)), 0 }, b.without(unmodelled))
 	}
 	if b.Load.Unclean > 0 && b.Destroys() {
 		b.unsupported("with unclean elections, a fault that destroys data may leave a choice of replicas to an operator, and the baseline has none",

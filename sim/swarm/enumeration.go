@@ -44,7 +44,7 @@ const (
 	KillAll        // all processes are killed at once
 
 	// The remaining faults also apply to a single node, except Late, Absence, Rollback and
-	// FileDamage.
+	// FileCorruption.
 
 	KillAgain  // a process is killed, and so are its successors during startup
 	Throttle   // a process temporarily gets only a share of the CPU time
@@ -68,8 +68,8 @@ const (
 
 	Absence // all faults are healed, but one node stays away
 
-	Rollback   // a data directory, or one of its files, is replaced by an earlier copy
-	FileDamage // a file is truncated, emptied, removed or modified while its node is down
+	Rollback       // a data directory, or one of its files, is replaced by an earlier copy
+	FileCorruption // a file is truncated, emptied, removed or modified while its node is down
 
 	FaultKinds // the number of enumerated faults
 )
@@ -127,5 +127,5 @@ var enumeratedSpecs = [FaultKinds]faultspec.Spec{
 	Late:           {Name: "late", OneIn: 6, IntervalsMillis: []int64{50, 150, 500}, NeedsPeers: true},
 	Absence:        {Name: "absence", OneIn: 6, IntervalsMillis: []int64{2000, 5000}, NeedsPeers: true},
 	Rollback:       {Name: "rollback", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
-	FileDamage:     {Name: "file-damage", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
+	FileCorruption: {Name: "file-damage", OneIn: 3, IntervalsMillis: []int64{600, 1500, 4000}, NeedsPeers: true, Destroys: true, AltersFiles: true},
 }

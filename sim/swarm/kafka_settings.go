@@ -45,11 +45,11 @@ var kafkaSettings = []kafkaSetting{
 	{name: "min.insync.replicas", setting: "min_isr"},
 	{name: "unclean.leader.election.enable", workload: "lossy", values: []kafkaValue{
 		{value: "true", words: "lax=1", loadWords: "load_unclean=1"},
-		{value: "false", words: "keyed_unclean=0", loadWords: "load_unclean=0", undo: replaceLax(UncleanByConfig)},
+		{value: "false", words: "keyed_unclean=0", loadWords: "load_unclean=0", undo: replaceLossy(UncleanByConfig)},
 	}},
 	{name: "pawl.flush", workload: "lossy", values: []kafkaValue{
 		{value: "os", words: "lax=3", loadWords: "load_unsynced=1"},
-		{value: "fsync", loadWords: "load_unsynced=0", undo: replaceLax(Unsynced)},
+		{value: "fsync", loadWords: "load_unsynced=0", undo: replaceLossy(Unsynced)},
 	}},
 	{name: "pawl.commit", values: enumerate("commit", "isr", "quorum", "per-topic", "switching")},
 	{name: "flush.ms", setting: "flush_ms", zeroIsDefault: true},
@@ -114,17 +114,17 @@ func enumerate(setting string, values ...string) (out []kafkaValue) {
 	return out
 }
 
-// replaceLax returns a function that changes Config.Lax, which says why the lossy topic may lose records, if it
+// replaceLossy returns a function that changes Config.Lossy, which says why the lossy topic may lose records, if it
 // equals cause. A single node then has no lossy topic. A cluster keeps it, with the unclean elections that an
 // operator requests.
-func replaceLax(cause Loss) func(*Config) {
+func replaceLossy(cause Loss) func(*Config) {
 	return func(c *Config) {
 		switch {
 		case c.LossyTopic() != cause:
 		case c.Nodes == 1:
-			c.Lax = 0
+			c.Lossy = 0
 		default:
-			c.Lax = int64(UncleanByOperator)
+			c.Lossy = int64(UncleanByOperator)
 		}
 	}
 }

@@ -5,7 +5,7 @@ package swarm
 // Loss says why the lossy topic may lose records.
 type Loss int64
 
-// The values of Config.Lax.
+// The values of Config.Lossy.
 const (
 	NoLossyTopic      Loss = iota
 	UncleanByConfig        // unclean.leader.election.enable=true
@@ -16,8 +16,8 @@ const (
 // Unclean reports whether the topic has unclean elections.
 func (l Loss) Unclean() bool { return l == UncleanByConfig || l == UncleanByOperator }
 
-// LossyTopic returns Lax.
-func (c *Config) LossyTopic() Loss { return Loss(c.Lax) }
+// LossyTopic returns Lossy.
+func (c *Config) LossyTopic() Loss { return Loss(c.Lossy) }
 
 func (c *Config) hasUnsyncedTopic() bool {
 	return c.LossyTopic() == Unsynced || c.Load.Unsynced > 0 || c.Cleanup.Topics > 0 && c.Cleanup.Unsynced > 0

@@ -29,7 +29,7 @@ func choices() (all []choice) {
 	addSetting("racks", func(c *Config) *int64 { return &c.Racks }, 2, 1, "1", "2", "3")
 	commit := func(c *Config) *int64 { return (*int64)(&c.Commit) }
 	addSetting("pawl.commit", commit, 3, 0, "isr", "quorum", "per-topic", "switching")
-	all = append(all, choice{"pawl.flush", "os", (*Config).hasUnsyncedTopic, func(c *Config) { c.Lax = int64(Unsynced) }})
+	all = append(all, choice{"pawl.flush", "os", (*Config).hasUnsyncedTopic, func(c *Config) { c.Lossy = int64(Unsynced) }})
 	for policy, name := range []string{"delete", "compact", "compact,delete"} {
 		holds := func(c *Config) bool { return c.hasPolicy(int64(policy)) }
 		all = append(all, choice{"cleanup.policy", name, holds, func(c *Config) { c.Cleanup.Topics = 3 }})

@@ -8,7 +8,7 @@ import "slices"
 func Plain() Config {
 	return Config{
 		DurationMillis: 1000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000, RebalanceSeconds: 300,
-		Readers: 1, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000, OperateMillis: 500, LaxReplicas: 2,
+		Readers: 1, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000, OperateMillis: 500, LossyReplicas: 2,
 		Sessions: 1, Partitions: 1, Acks: -1, MaxBatch: 1, MaxRecord: 100, ReadBytes: 64 << 10, ThinkMicros: 1000, PatienceMillis: 1000,
 		SegmentBytes: 1 << 20, LargeAppend: 128 << 10, JournalFileBytes: 128 << 10, IndexIntervalBytes: 4 << 10,
 		CheckpointBytes: 1 << 20, FreeMillis: 60_000, SnapshotEntries: 10_000, NetMicros: 20, DiskMicros: 1,

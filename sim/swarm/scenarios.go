@@ -57,7 +57,7 @@ var scenarioSpecs = [...]scenarioSpec{
 	LostMajority:        {name: "lost-majority", minNodes: 2, exclusive: true},
 	UncleanFailover: {name: "unclean-failover", minNodes: 3, exclusive: true, prepare: func(c *Config) {
 		if !c.LossyTopic().Unclean() {
-			c.Lax = int64(UncleanByConfig)
+			c.Lossy = int64(UncleanByConfig)
 		}
 	}},
 	UncleanCompacted: {name: "unclean-compacted", minNodes: 3, exclusive: true, prepare: func(c *Config) {

@@ -116,7 +116,7 @@ func drawFeatures(seed uint64, nodes int64, needed []string) []string {
 // drawVariants draws the variants of the workloads that drawCommon usually leaves out.
 func (c *Config) drawVariants(seed uint64) {
 	rng := kernel.Stream(seed, "swarm variants")
-	c.Lax = int64(oneOf(rng, UncleanByConfig, UncleanByOperator, Unsynced))
+	c.Lossy = int64(oneOf(rng, UncleanByConfig, UncleanByOperator, Unsynced))
 	c.Cleanup.Upgrade = int64(oneOf(rng, UpgradedLevel, UpgradedLevel, UpgradedLevel, FloorLevel))
 	c.Access.AllowIfNoACL, c.Access.Quotas = pick(rng, 0, 0, 0, 1), rng.Int64N(2)
 	c.Streams.Standbys = rng.Int64N(3)

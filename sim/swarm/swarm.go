@@ -10,7 +10,7 @@
 //     configuration.
 //   - A paced run injects faults in bursts, between which clients must make progress (Search.Burst). A run with
 //     stages instead stacks a few long faults (Search.StageMillis).
-//   - The lossy topic is an extra one whose settings permit the loss of records (Config.Lax). If it has
+//   - The lossy topic is an extra one whose settings permit the loss of records (Config.Lossy). If it has
 //     pawl.flush=os, it is not synced, and the run avoids other load, whose syncs would make it durable too.
 //   - The floor is the highest feature level of the previous release. Runs that test upgrades start at it
 //     (Cleanup.Upgrade).
@@ -93,10 +93,10 @@ type Config struct {
 	Operators, OperateMillis int64
 	// Growth is the number of partitions that operators add to the main topic.
 	Growth int64
-	// Lax adds a topic that may lose records: 1 enables unclean elections in its config, 2
+	// Lossy adds a topic that may lose records: 1 enables unclean elections in its config, 2
 	// has an operator request them, and 3 sets pawl.flush=os instead. 0 adds none.
-	// LaxReplicas is its replication factor with 1 or 2.
-	Lax, LaxReplicas int64
+	// LossyReplicas is its replication factor with 1 or 2.
+	Lossy, LossyReplicas int64
 	// Ruin is 1 if corruption may hit every node, so that all copies of a record may be
 	// lost. The run then checks only that no client receives wrong data.
 	Ruin int64
@@ -254,8 +254,8 @@ func (c *Config) fields() []field {
 		{"operators", &c.Operators, 0, 1},
 		{"operate_ms", &c.OperateMillis, 1, 1 << 30},
 		{"growth", &c.Growth, 0, 100},
-		{"lax", &c.Lax, 0, 3},
-		{"lax_replicas", &c.LaxReplicas, 1, MaxNodes},
+		{"lax", &c.Lossy, 0, 3},
+		{"lax_replicas", &c.LossyReplicas, 1, MaxNodes},
 		{"hasty", &c.Hasty, 0, 10},
 		{"ruin", &c.Ruin, 0, 1},
 		{"sessions", &c.Sessions, 1, 1000},
@@ -418,7 +418,7 @@ func Base() Config {
 		DurationMillis: 2000, Nodes: 1, Voters: 1, Replication: 1, MinISR: 1, LagMillis: 30_000, SessionMillis: 9000,
 		RebalanceSeconds: 300, Producers: 2, Idempotent: 2, Readers: 2, Deleters: 1, Pipelines: 1, Passers: 1,
 		Admins: 1, Committers: 2, ExpiryMillis: 600_000, MemberSessionMillis: 1000, MemberRebalanceMillis: 1000,
-		OperateMillis: 500, LaxReplicas: 2, Sessions: 6, Partitions: 3, Acks: -1,
+		OperateMillis: 500, LossyReplicas: 2, Sessions: 6, Partitions: 3, Acks: -1,
 		MaxBatch: 4, MaxRecord: 300, ReadBytes: 16 << 10, ThinkMicros: 40_000, PatienceMillis: 1000, Compressed: 1,
 		SegmentBytes: 16 << 10, LargeAppend: 4 << 10, JournalFileBytes: 32 << 10, JournalGrowBytes: 4 << 10,
 		IndexIntervalBytes: 1 << 10, CheckpointBytes: 24 << 10, FreeMillis: 60_000, SnapshotEntries: 20,
@@ -592,8 +592,8 @@ func (c *Config) drawReplication(seed uint64) {
 	c.SessionMillis = pick(rng, 600, 1000, 3000, 9000)
 	c.RebalanceSeconds = pick(rng, 1, 5, 300)
 	rng = kernel.Stream(seed, "swarm lax")
-	c.Lax = pick(rng, 0, 0, 0, 1, 2)
-	c.LaxReplicas = pick(rng, 2, 2, 3)
+	c.Lossy = pick(rng, 0, 0, 0, 1, 2)
+	c.LossyReplicas = pick(rng, 2, 2, 3)
 	if c.Destroys() {
 		c.Ruin = pick(kernel.Stream(seed, "swarm ruin"), 0, 0, 0, 1)
 	}
@@ -605,7 +605,7 @@ func (c *Config) drawFlush(seed uint64) {
 	if c.Nodes > 1 && c.Destroys() || kernel.Stream(seed, "swarm flush").IntN(8) != 0 {
 		return
 	}
-	c.Lax = int64(Unsynced)
+	c.Lossy = int64(Unsynced)
 	c.ThinkMicros = 200_000
 	c.avoidSyncs()
 

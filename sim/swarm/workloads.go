@@ -66,14 +66,14 @@ var drawnWorkloads = []workload{
 	switchedBy("cleanup", func(c *Config) *int64 { return &c.Cleanup.Topics }, 1),
 	{
 		name: "lossy",
-		runs: func(c *Config) bool { return c.LossyTopic() == Unsynced || c.Lax > 0 && c.Nodes > 1 },
+		runs: func(c *Config) bool { return c.LossyTopic() == Unsynced || c.Lossy > 0 && c.Nodes > 1 },
 		enable: func(c *Config) {
-			c.Lax = cmp.Or(c.Lax, int64(UncleanByConfig))
+			c.Lossy = cmp.Or(c.Lossy, int64(UncleanByConfig))
 			if c.Nodes == 1 {
-				c.Lax = int64(Unsynced)
+				c.Lossy = int64(Unsynced)
 			}
 		},
-		disable: func(c *Config) { c.Lax = 0 },
+		disable: func(c *Config) { c.Lossy = 0 },
 	},
 	switchedBy("share-groups", func(c *Config) *int64 { return &c.Share.Consumers }, 3),
 	switchedBy("tiering", func(c *Config) *int64 { return &c.Tiering.Percent }, 70),
@@ -284,7 +284,7 @@ func (b *builder) checkRequiredWorkloads() error {
 		switch {
 		case w.needsPeers && b.Nodes == 1:
 			return fmt.Errorf("%w: the workload %s needs more than one node; use --nodes 3", ErrConfig, w.name)
-		case !w.runs(&b.Config) && w.name == "lossy" && b.Lax > 0:
+		case !w.runs(&b.Config) && w.name == "lossy" && b.Lossy > 0:
 			return fmt.Errorf("%w: unclean elections need more than one node; use --nodes 3", ErrConfig)
 		case !w.runs(&b.Config):
 			return fmt.Errorf("%w: --set disables the workload %s, which another flag or setting needs", ErrConfig, w.name)

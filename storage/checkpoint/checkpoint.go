@@ -65,7 +65,7 @@ func WriteParts(fsys vfs.FS, name string, parts [][]byte) error {
 }
 
 // Read returns the payload that was written last. The error matches fs.ErrNotExist if the file is
-// missing, and is a *vfs.DamageError if it is corrupt.
+// missing, and is a *vfs.CorruptionError if it is corrupt.
 func Read(fsys vfs.FS, name string) ([]byte, error) {
 	file, err := fsys.Open(name)
 	if err != nil {
@@ -82,7 +82,7 @@ func Read(fsys vfs.FS, name string) ([]byte, error) {
 	}
 	payload, err := Decode(buf)
 	if err != nil {
-		return nil, &vfs.DamageError{File: name, What: err.Error()}
+		return nil, &vfs.CorruptionError{File: name, What: err.Error()}
 	}
 	return payload, nil
 }

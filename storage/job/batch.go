@@ -22,7 +22,7 @@ type Recompress struct {
 	MaxBytes     int
 }
 
-func (Recompress) Lane() Lane { return Reads }
+func (Recompress) Queue() QueueKind { return Reads }
 func (j Recompress) String() string {
 	return fmt.Sprintf("recompress ticket=%d from=%s to=%s level=%d", j.Ticket, codec.Name(j.Batch.Codec()), codec.Name(j.Codec), j.Level)
 }
@@ -49,7 +49,7 @@ type FindInvalid struct {
 	MaxRecords   int
 }
 
-func (FindInvalid) Lane() Lane { return Reads }
+func (FindInvalid) Queue() QueueKind { return Reads }
 func (j FindInvalid) String() string {
 	return fmt.Sprintf("find invalid records ticket=%d max=%d", j.Ticket, j.MaxRecords)
 }
@@ -76,7 +76,7 @@ type CheckSchemas struct {
 	Check func(payload []byte, count int32) (SchemaReport, error)
 }
 
-func (CheckSchemas) Lane() Lane       { return Reads }
+func (CheckSchemas) Queue() QueueKind { return Reads }
 func (j CheckSchemas) String() string { return fmt.Sprintf("check schemas ticket=%d", j.Ticket) }
 func (j CheckSchemas) spec() spec     { return spec{ticket: j.Ticket, sets: jobfield.Schemas} }
 func (j CheckSchemas) run(_ *Holder, r *Result) {

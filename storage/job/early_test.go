@@ -9,11 +9,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func early(j job.Append) job.Append   { j.Early = true; return j }
+func early(j job.Append) job.Append   { j.ReportUnsynced = true; return j }
 func fetched(j job.Append) job.Append { j.Fetched = true; return j }
 
 // TestWhichGroupsAreBegun says that one append that somebody waits for is enough, and
-// that only those which ask for it have an early result, if they can be done.
+// that only those which ask for it have an unsynced result, if they can be done.
 func TestWhichGroupsAreBegun(t *testing.T) {
 	cfg := storage.DefaultConfig()
 	cfg.LargeAppend = 1000
@@ -46,19 +46,19 @@ func TestWhichGroupsAreBegun(t *testing.T) {
 			if f.Large() != c.large {
 				t.Errorf("large: %t", f.Large())
 			}
-			got := f.Early()
+			got := f.UnsyncedResults()
 			if len(got) != len(c.early) {
 				t.Fatalf("early results %v", got)
 			}
 			for i, r := range got {
 				want := c.jobs[c.early[i]].(job.Append)
-				if !r.Early || r.Err != nil || r.Job.String() != want.String() || r.View.End() < want.Batches[0].NextOffset() {
+				if !r.Unsynced || r.Err != nil || r.Job.String() != want.String() || r.View.End() < want.Batches[0].NextOffset() {
 					t.Errorf("early result %d: %v, %v, the log ends at %d", i, r.Job, r.Err, r.View.End())
 				}
 			}
 			f.SyncSegments()
 			for i, r := range f.Finish() {
-				if r.Early || r.Job.String() != c.jobs[i].String() {
+				if r.Unsynced || r.Job.String() != c.jobs[i].String() {
 					t.Errorf("result %d: %+v", i, r)
 				}
 			}
@@ -69,7 +69,7 @@ func TestWhichGroupsAreBegun(t *testing.T) {
 // TestBeginWithoutAStore refuses everything in the end, and says nothing early.
 func TestBeginWithoutAStore(t *testing.T) {
 	f, _ := job.Begin(job.NewHolder(simdisk.New(), storage.DefaultConfig()), []job.Job{early(appendJob(0, 0))})
-	if f.Large() || len(f.Early()) > 0 {
+	if f.Large() || len(f.UnsyncedResults()) > 0 {
 		t.Error("there is something of it")
 	}
 	f.SyncSegments()

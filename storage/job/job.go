@@ -3,7 +3,7 @@
 // an event. Both are plain values.
 //
 // The host is the code around the loop that does real or simulated I/O. Each job
-// runs in one of its I/O queues, which are called lanes. Most jobs wrap the method
+// runs in one of its I/O queues. Most jobs wrap the method
 // of the same name in package storage, whose documentation defines the terms.
 package job
 
@@ -16,30 +16,30 @@ import (
 	"github.com/pawlbroker/pawl/storage/vfs"
 )
 
-// Lane identifies an I/O queue of a directory. The jobs of one lane run, and return their results, in the order of
-// submission. Different lanes run concurrently.
-type Lane uint8
+// QueueKind identifies an I/O queue of a directory. The jobs of one queue run, and return their results, in the order of
+// submission. Different queues run concurrently.
+type QueueKind uint8
 
 const (
 	// Logs runs every job that changes a log. Queued appends run as one commit group, with one
 	// sync.
-	Logs Lane = iota
+	Logs QueueKind = iota
 	// Quorum runs the metadata log's writes.
 	Quorum
 	// Background runs the slow half of checkpoints, file removals and compaction.
 	Background
-	// Reads runs lookups and work on produced batches. Unlike those of other lanes, its results may
+	// Reads runs lookups and work on produced batches. Unlike those of other queues, its results may
 	// return in any order.
 	Reads
 )
 
-// Lanes is the number of lanes.
-const Lanes = 4
+// NumQueueKinds is the number of queue kinds.
+const NumQueueKinds = 4
 
 // Job is one piece of blocking work. Each kind is declared in one place: its type, these methods, and those of
 // singleJob or editJob.
 type Job interface {
-	Lane() Lane
+	Queue() QueueKind
 	fmt.Stringer
 }
 
@@ -50,9 +50,9 @@ type Ticket uint64
 // Result is the outcome of a job. If Err is not nil, the job had no effect, unless the error is
 // Fatal.
 //
-// An Append with Early may produce an early result before its final one. View then includes the
+// An Append with ReportUnsynced may produce an unsynced result before its final one. View then includes the
 // batches, which can be read but are not durable. The append can no longer be rejected: it becomes
-// durable, or the node stops. Early results keep the order of their jobs, but may overtake the
+// durable, or the node stops. Unsynced results keep the order of their jobs, but may overtake the
 // final results of earlier jobs.
 type Result struct {
 	// Job is the job that has run. Its kind decides which of the fields after Err are set.
@@ -61,8 +61,8 @@ type Result struct {
 	Dir Dir
 	// Err is why the job failed, or nil.
 	Err error
-	// Early is true for the early result of an Append, which precedes its final result.
-	Early bool
+	// Unsynced is true for the unsynced result of an Append, which precedes its final result.
+	Unsynced bool
 	// Recovered is what Recover has found in the directory.
 	Recovered *storage.Recovered
 	// View is the log after an Append, Truncate, Reset, RaiseStart, Roll, Swap, Patch, SwapRewrite, Split or Import.

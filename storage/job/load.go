@@ -21,7 +21,7 @@ type Load struct {
 	Markers  bool // include the records of control batches
 }
 
-func (Load) Lane() Lane { return Reads }
+func (Load) Queue() QueueKind { return Reads }
 func (j Load) String() string {
 	return fmt.Sprintf("load log=%s from=%d bytes=%d", j.Region.Log, j.From, j.Region.Len)
 }
@@ -39,7 +39,7 @@ type TxnBatch struct {
 }
 
 // load reads the records. The error is storage.ErrGone if the region has disappeared, and
-// otherwise a *storage.RegionError, which wraps a *storage.DamageError for corruption.
+// otherwise a *storage.RegionError, which wraps a *storage.CorruptionError for corruption.
 func (j Load) load() Result {
 	buf := make([]byte, j.Region.Len)
 	if n, err := j.Region.File.ReadAt(buf, j.Region.Pos); n < len(buf) {
@@ -61,7 +61,7 @@ func (j Load) load() Result {
 		}
 		if err != nil {
 			pos := j.Region.Pos + int64(len(buf)-len(rest))
-			damage := &storage.DamageError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}
+			damage := &storage.CorruptionError{File: j.Region.File.Name(), Pos: pos, What: err.Error()}
 			return Result{Job: j, Err: &storage.RegionError{Region: j.Region, Err: damage}}
 		}
 		if b.Transactional() {

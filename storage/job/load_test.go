@@ -81,7 +81,7 @@ func TestLoadSaysWhatIsWrong(t *testing.T) {
 	damaged := func(what string, j job.Load, pos int64) {
 		t.Helper()
 		var bad *storage.RegionError
-		var damage *storage.DamageError
+		var damage *storage.CorruptionError
 		if got, err := load(j); !errors.As(err, &bad) || bad.Region != j.Region || !errors.As(err, &damage) ||
 			damage.Pos != pos || !strings.HasPrefix(damage.File, "logs/") || got != nil {
 			t.Errorf("%s: %d records, %v, want damage at %d", what, len(got), err, pos)

@@ -11,11 +11,11 @@ import (
 // Append writes batches to a log. The job owns the batches until its result is delivered.
 type Append struct {
 	storage.Write
-	Fetched bool // the batches were fetched from the partition's leader
-	Early   bool // the caller wants an early result; see Result
+	Fetched        bool // the batches were fetched from the partition's leader
+	ReportUnsynced bool // the caller wants an unsynced result; see Result
 }
 
-func (Append) Lane() Lane { return Logs }
+func (Append) Queue() QueueKind { return Logs }
 func (j Append) String() string {
 	last := j.Batches[len(j.Batches)-1]
 	return fmt.Sprintf("append log=%s offsets=[%d,%d)", j.Log, j.Batches[0].BaseOffset(), last.NextOffset())
@@ -36,7 +36,7 @@ type SaveWatermarks struct {
 	PageCache  bool
 }
 
-func (SaveWatermarks) Lane() Lane { return Logs }
+func (SaveWatermarks) Queue() QueueKind { return Logs }
 func (j SaveWatermarks) String() string {
 	return fmt.Sprintf("save watermarks logs=%d", len(j.Watermarks))
 }
@@ -55,7 +55,7 @@ type Truncate struct {
 	Committed record.Offset // the high watermark; transactions committed below it are left out of After
 }
 
-func (Truncate) Lane() Lane { return Logs }
+func (Truncate) Queue() QueueKind { return Logs }
 func (j Truncate) String() string {
 	return fmt.Sprintf("truncate log=%s end=%d replay=%d", j.Log, j.End, j.Replay)
 }
@@ -77,7 +77,7 @@ type SetAside struct {
 	KeepFreeBytes int64
 }
 
-func (SetAside) Lane() Lane       { return Logs }
+func (SetAside) Queue() QueueKind { return Logs }
 func (j SetAside) String() string { return fmt.Sprintf("set aside log=%s from=%d", j.Log, j.From) }
 func (j SetAside) spec() spec {
 	return spec{log: j.Log, sets: jobfield.Bytes, survives: logErrors | gone | unknownLog}
@@ -94,7 +94,7 @@ type Reset struct {
 	Snapshot string
 }
 
-func (Reset) Lane() Lane       { return Logs }
+func (Reset) Queue() QueueKind { return Logs }
 func (j Reset) String() string { return fmt.Sprintf("reset log=%s start=%d", j.Log, j.Start) }
 func (j Reset) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: logErrors, dropsSegments: true}
@@ -114,7 +114,7 @@ type RaiseStart struct {
 	EncodeDeletedParts func() []storage.Part
 }
 
-func (RaiseStart) Lane() Lane       { return Logs }
+func (RaiseStart) Queue() QueueKind { return Logs }
 func (j RaiseStart) String() string { return fmt.Sprintf("raise log=%s start=%d", j.Log, j.Start) }
 func (j RaiseStart) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: logErrors, dropsSegments: true}
@@ -130,7 +130,7 @@ func (j RaiseStart) addTo(e *storage.Edits) int {
 // Delete deletes a log. The next checkpoint removes its files.
 type Delete struct{ Log storage.LogID }
 
-func (Delete) Lane() Lane       { return Logs }
+func (Delete) Queue() QueueKind { return Logs }
 func (j Delete) String() string { return fmt.Sprintf("delete log=%s", j.Log) }
 func (j Delete) spec() spec {
 	return spec{log: j.Log, sets: jobfield.Deleted, survives: noSpace | unknownLog, dropsSegments: true}
@@ -143,7 +143,7 @@ func (j Delete) addTo(e *storage.Edits) int {
 // Roll seals the active segment of a log.
 type Roll struct{ Log storage.LogID }
 
-func (Roll) Lane() Lane       { return Logs }
+func (Roll) Queue() QueueKind { return Logs }
 func (j Roll) String() string { return fmt.Sprintf("roll log=%s", j.Log) }
 func (j Roll) spec() spec     { return spec{log: j.Log, sets: jobfield.View, survives: logErrors} }
 func (j Roll) addTo(e *storage.Edits) int {
@@ -155,7 +155,7 @@ func (j Roll) addTo(e *storage.Edits) int {
 // with possible loss.
 type Resume struct{ Log storage.LogID }
 
-func (Resume) Lane() Lane       { return Logs }
+func (Resume) Queue() QueueKind { return Logs }
 func (j Resume) String() string { return fmt.Sprintf("resume log=%s", j.Log) }
 func (j Resume) spec() spec     { return spec{log: j.Log, survives: logErrors} }
 func (j Resume) addTo(e *storage.Edits) int {
@@ -166,7 +166,7 @@ func (j Resume) addTo(e *storage.Edits) int {
 // Flush makes all earlier appends durable.
 type Flush struct{}
 
-func (Flush) Lane() Lane               { return Logs }
+func (Flush) Queue() QueueKind         { return Logs }
 func (Flush) String() string           { return "flush" }
 func (Flush) spec() spec               { return spec{} }
 func (Flush) run(h *Holder, r *Result) { r.Err = h.store().Flush() }

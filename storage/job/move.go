@@ -20,7 +20,7 @@ type ReadBatches struct {
 	MaxBytes int64
 }
 
-func (ReadBatches) Lane() Lane { return Reads }
+func (ReadBatches) Queue() QueueKind { return Reads }
 func (j ReadBatches) String() string {
 	return fmt.Sprintf("read batches from=%d max=%d", j.From, j.MaxBytes)
 }
@@ -38,7 +38,7 @@ type CopyIn struct {
 	storage.Write
 }
 
-func (CopyIn) Lane() Lane { return Logs }
+func (CopyIn) Queue() QueueKind { return Logs }
 func (j CopyIn) String() string {
 	return fmt.Sprintf("copy in log=%s restart=%t start=%d batches=%d", j.Log, j.Restart, j.Start, len(j.Batches))
 }
@@ -58,7 +58,7 @@ type Export struct {
 	Log    storage.LogID
 }
 
-func (Export) Lane() Lane                 { return Logs }
+func (Export) Queue() QueueKind           { return Logs }
 func (j Export) String() string           { return fmt.Sprintf("export log=%s", j.Log) }
 func (j Export) spec() spec               { return spec{log: j.Log, sets: jobfield.Export} }
 func (j Export) run(h *Holder, r *Result) { r.Export, r.Err = h.store().Export(j.Log) }
@@ -71,7 +71,7 @@ type Import struct {
 	From   storage.Export
 }
 
-func (Import) Lane() Lane       { return Logs }
+func (Import) Queue() QueueKind { return Logs }
 func (j Import) String() string { return fmt.Sprintf("import log=%s", j.Log) }
 func (j Import) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: logErrors, dropsSegments: true}

@@ -74,7 +74,7 @@ func (p *Pacer) Submitted(j Job, now time.Duration) {
 
 // Completed must be called with each result of the directory's jobs.
 func (p *Pacer) Completed(r *Result, now time.Duration) {
-	if _, ok := r.Job.(Append); ok && !r.Early {
+	if _, ok := r.Job.(Append); ok && !r.Unsynced {
 		p.completed++
 		if p.completed == p.timed {
 			p.Committed(now-p.timedSince, now)

@@ -38,7 +38,7 @@ func (d *pacedDisk) run(length time.Duration, consumers int, latency func(percen
 		if d.now >= commitAt {
 			d.Completed(&write, d.now)
 			d.Submitted(write.Job, d.now)
-			d.Completed(&job.Result{Job: write.Job, Early: true}, d.now)
+			d.Completed(&job.Result{Job: write.Job, Unsynced: true}, d.now)
 			commitAt = d.now + latency(len(recent)*int(100*took/window))
 		}
 		for i, at := range readEnds {

@@ -23,7 +23,7 @@ type Read struct {
 	Aborted  *storage.AbortIndex
 }
 
-func (Read) Lane() Lane { return Reads }
+func (Read) Queue() QueueKind { return Reads }
 func (j Read) String() string {
 	return fmt.Sprintf("read offsets=[%d,%d) max=%d", j.From, j.Limit, j.MaxBytes)
 }
@@ -63,7 +63,7 @@ type Lookup struct {
 	Limit     record.Offset // exclusive
 }
 
-func (Lookup) Lane() Lane { return Reads }
+func (Lookup) Queue() QueueKind { return Reads }
 func (j Lookup) String() string {
 	return fmt.Sprintf("lookup timestamp=%d latest=%t limit=%d", j.Timestamp, j.Latest, j.Limit)
 }
@@ -89,7 +89,7 @@ type Scrub struct {
 	MaxBytes int64
 }
 
-func (Scrub) Lane() Lane { return Reads }
+func (Scrub) Queue() QueueKind { return Reads }
 func (j Scrub) String() string {
 	return fmt.Sprintf("scrub log=%s from=%d max=%d", j.Log, j.From, j.MaxBytes)
 }

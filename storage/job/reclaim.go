@@ -17,7 +17,7 @@ type Compact struct {
 	Plan *storage.CompactionPlan
 }
 
-func (Compact) Lane() Lane { return Background }
+func (Compact) Queue() QueueKind { return Background }
 func (j Compact) String() string {
 	if j.Plan == nil {
 		return fmt.Sprintf("compact log=%s", j.Log)
@@ -30,7 +30,7 @@ func (j Compact) run(h *Holder, r *Result) { r.Progress, r.Err = h.store().Compa
 // Swap installs a compacted segment. It must follow a Compact whose result has Progress.Swap.
 type Swap struct{ Log storage.LogID }
 
-func (Swap) Lane() Lane       { return Logs }
+func (Swap) Queue() QueueKind { return Logs }
 func (j Swap) String() string { return fmt.Sprintf("swap log=%s", j.Log) }
 func (j Swap) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: noSpace | gone, dropsSegments: true}
@@ -40,7 +40,7 @@ func (Swap) run(h *Holder, r *Result) { r.View, r.Err = h.store().Swap() }
 // StopCompaction abandons the current pass and releases the cleaner's memory.
 type StopCompaction struct{}
 
-func (StopCompaction) Lane() Lane               { return Background }
+func (StopCompaction) Queue() QueueKind         { return Background }
 func (StopCompaction) String() string           { return "stop compaction" }
 func (StopCompaction) spec() spec               { return spec{} }
 func (StopCompaction) run(h *Holder, r *Result) { r.Err = h.store().StopCompaction() }
@@ -55,7 +55,7 @@ type FindExpired struct {
 	RetainBytes int64
 }
 
-func (FindExpired) Lane() Lane { return Reads }
+func (FindExpired) Queue() QueueKind { return Reads }
 func (j FindExpired) String() string {
 	return fmt.Sprintf("expire log=%s before=%d retain=%d", j.Log, j.Before, j.RetainBytes)
 }
@@ -73,7 +73,7 @@ type CopyTail struct {
 	Urgent   bool
 }
 
-func (CopyTail) Lane() Lane       { return Background }
+func (CopyTail) Queue() QueueKind { return Background }
 func (j CopyTail) String() string { return fmt.Sprintf("copy tail log=%s max=%d", j.Log, j.MaxBytes) }
 func (CopyTail) spec() spec       { return spec{sets: jobfield.Progress, survives: rewriteErrors | corrupt} }
 func (j CopyTail) run(h *Holder, r *Result) {
@@ -84,7 +84,7 @@ func (j CopyTail) run(h *Holder, r *Result) {
 // CopyTail whose result has Progress.Swap.
 type Split struct{ Log storage.LogID }
 
-func (Split) Lane() Lane       { return Logs }
+func (Split) Queue() QueueKind { return Logs }
 func (j Split) String() string { return fmt.Sprintf("split log=%s", j.Log) }
 func (j Split) spec() spec {
 	// A split takes a checkpoint that removes the split's obsolete files. That checkpoint supersedes any pending

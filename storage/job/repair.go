@@ -21,10 +21,10 @@ type Inspect struct {
 	Log    storage.LogID
 	View   storage.View
 	From   record.Offset
-	Near   *storage.DamageError
+	Near   *storage.CorruptionError
 }
 
-func (Inspect) Lane() Lane                 { return Reads }
+func (Inspect) Queue() QueueKind           { return Reads }
 func (j Inspect) String() string           { return fmt.Sprintf("inspect log=%s from=%d", j.Log, j.From) }
 func (j Inspect) spec() spec               { return spec{ticket: j.Ticket, sets: jobfield.Repair} }
 func (j Inspect) run(_ *Holder, r *Result) { r.Repair, r.Err = j.View.Inspect(j.From, j.Near) }
@@ -38,7 +38,7 @@ type ReadCopy struct {
 	From, To record.Offset
 }
 
-func (ReadCopy) Lane() Lane { return Reads }
+func (ReadCopy) Queue() QueueKind { return Reads }
 func (j ReadCopy) String() string {
 	return fmt.Sprintf("copy log=%s offsets=[%d,%d)", j.Log, j.From, j.To)
 }
@@ -49,20 +49,20 @@ func (j ReadCopy) run(_ *Holder, r *Result) { r.Copy, r.Err = j.View.ReadCopy(j.
 // the Repair of that Inspect's result. If the segment must be replaced instead, the result has
 // Repair.Rewrite. If it has neither that nor Repair.CopiedBytes, the batches were unusable.
 type Patch struct {
-	Log    storage.LogID
-	Damage storage.RepairProgress
-	Copy   storage.Copy
+	Log        storage.LogID
+	Corruption storage.RepairProgress
+	Copy       storage.Copy
 }
 
-func (Patch) Lane() Lane { return Logs }
+func (Patch) Queue() QueueKind { return Logs }
 func (j Patch) String() string {
-	return fmt.Sprintf("patch log=%s from=%d bytes=%d", j.Log, j.Damage.From, len(j.Copy.Batches))
+	return fmt.Sprintf("patch log=%s from=%d bytes=%d", j.Log, j.Corruption.From, len(j.Copy.Batches))
 }
 func (j Patch) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View | jobfield.Repair, survives: rewriteErrors}
 }
 func (j Patch) run(h *Holder, r *Result) {
-	r.View, r.Repair, r.Err = h.store().Patch(j.Log, j.Damage, j.Copy)
+	r.View, r.Repair, r.Err = h.store().Patch(j.Log, j.Corruption, j.Copy)
 }
 
 // Rewrite does one step of building a replacement for a corrupt sealed segment. Only the first step has
@@ -75,7 +75,7 @@ type Rewrite struct {
 	Copy storage.Copy
 }
 
-func (Rewrite) Lane() Lane { return Background }
+func (Rewrite) Queue() QueueKind { return Background }
 func (j Rewrite) String() string {
 	return fmt.Sprintf("rewrite log=%s bytes=%d", j.Log, len(j.Copy.Batches))
 }
@@ -87,7 +87,7 @@ func (j Rewrite) run(h *Holder, r *Result) {
 // SwapRewrite installs the new segment. It must follow a Rewrite whose result has Repair.Swap.
 type SwapRewrite struct{ Log storage.LogID }
 
-func (SwapRewrite) Lane() Lane       { return Logs }
+func (SwapRewrite) Queue() QueueKind { return Logs }
 func (j SwapRewrite) String() string { return fmt.Sprintf("swap rewritten segment log=%s", j.Log) }
 func (j SwapRewrite) spec() spec {
 	return spec{log: j.Log, sets: jobfield.View, survives: rewriteErrors, dropsSegments: true}
@@ -97,7 +97,7 @@ func (SwapRewrite) run(h *Holder, r *Result) { r.View, r.Err = h.store().SwapRew
 // StopRewrite abandons the current rewrite.
 type StopRewrite struct{}
 
-func (StopRewrite) Lane() Lane               { return Background }
+func (StopRewrite) Queue() QueueKind         { return Background }
 func (StopRewrite) String() string           { return "stop rewrite" }
 func (StopRewrite) spec() spec               { return spec{} }
 func (StopRewrite) run(h *Holder, r *Result) { r.Err = h.store().StopRewrite() }

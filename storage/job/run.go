@@ -28,9 +28,9 @@ var errNoStore = errors.New("store is not open")
 // that the groups of one producer overlap.
 const maxGroupBytes = 3 << 20
 
-// Run runs jobs of one lane in order, and returns a result for each. Consecutive appends form one commit
+// Run runs jobs of one queue in order, and returns a result for each. Consecutive appends form one commit
 // group, with one sync. Consecutive small changes to different logs, such as deletions and rolls, share a
-// sync too; see commitEdits. Different lanes may run concurrently, and so may several calls for Reads. Recover
+// sync too; see commitEdits. Different queues may run concurrently, and so may several calls for Reads. Recover
 // must run alone, before all other jobs.
 func Run(h *Holder, jobs []Job) []Result {
 	var out []Result
@@ -83,10 +83,10 @@ type InFlightCommit struct {
 }
 
 // Begin lets a host overlap commit groups. It begins a group with the leading appends, and returns the
-// remaining jobs. The host then calls the result's Early, SyncSegments and Finish.
+// remaining jobs. The host then calls the result's UnsyncedResults, SyncSegments and Finish.
 //
 // Overlapping pays only if the group is large, or if other replicas wait for it, which a leader indicates with
-// Append.Early and a follower with Append.Fetched. Otherwise Begin returns nil and all the jobs, which the host must
+// Append.ReportUnsynced and a follower with Append.Fetched. Otherwise Begin returns nil and all the jobs, which the host must
 // pass to Run once every in-flight commit has finished. Begin does not retain the slice.
 func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 	n := leadingAppends(jobs)
@@ -94,7 +94,7 @@ func Begin(h *Holder, jobs []Job) (*InFlightCommit, []Job) {
 	replicated := false
 	for _, j := range jobs[:n] {
 		a := j.(Append)
-		replicated = replicated || a.Early || a.Fetched
+		replicated = replicated || a.ReportUnsynced || a.Fetched
 		bytes += a.bytes()
 	}
 	if bytes < h.cfg.LargeAppend && !replicated {
@@ -115,16 +115,16 @@ func beginCommit(h *Holder, jobs []Job) *InFlightCommit {
 	return f
 }
 
-// Early returns an early result (readable, not yet durable; see Result) for each append that asks for
+// UnsyncedResults returns an unsynced result (readable, not yet durable; see Result) for each append that asks for
 // one, if the group can have any. It must be called before Finish.
-func (f *InFlightCommit) Early() []Result {
+func (f *InFlightCommit) UnsyncedResults() []Result {
 	if f.group == nil {
 		return nil
 	}
 	var out []Result
-	for i, c := range f.group.Early() {
-		if a := f.jobs[i].(Append); a.Early && c.Err == nil {
-			out = append(out, Result{Job: a, View: c.View, Early: true})
+	for i, c := range f.group.UnsyncedResults() {
+		if a := f.jobs[i].(Append); a.ReportUnsynced && c.Err == nil {
+			out = append(out, Result{Job: a, View: c.View, Unsynced: true})
 		}
 	}
 	return out

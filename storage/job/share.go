@@ -19,7 +19,7 @@ type ListBatches struct {
 	storage.BatchQuery
 }
 
-func (ListBatches) Lane() Lane { return Reads }
+func (ListBatches) Queue() QueueKind { return Reads }
 func (j ListBatches) String() string {
 	return fmt.Sprintf("list batches ticket=%d offsets=[%d,%d) limit=%d max=%d", j.Ticket, j.From, j.Until, j.Limit, j.MaxBytes)
 }
@@ -44,7 +44,7 @@ type CopyRecords struct {
 	Limit       CopyLimit
 }
 
-func (CopyRecords) Lane() Lane { return Reads }
+func (CopyRecords) Queue() QueueKind { return Reads }
 func (j CopyRecords) String() string {
 	return fmt.Sprintf("copy records ticket=%d from=%d count=%d", j.Ticket, j.Records[0].Offset, len(j.Records))
 }

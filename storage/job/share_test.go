@@ -93,7 +93,7 @@ func TestListBatchesMarksWhatReadersSkip(t *testing.T) {
 	// A header that was corrupted to look empty must not make a reader skip the batch.
 	const lastByteOfCount = record.HeaderSize - 1
 	set(t, job.Load{Region: list.Region}, list.Batches[0].Size+lastByteOfCount, 0)
-	if err := run(job.ListBatches{View: view, BatchQuery: q}).Err; !errors.As(err, new(*storage.DamageError)) {
+	if err := run(job.ListBatches{View: view, BatchQuery: q}).Err; !errors.As(err, new(*storage.CorruptionError)) {
 		t.Errorf("got %v, want corruption", err)
 	}
 }

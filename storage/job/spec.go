@@ -24,9 +24,9 @@ type editJob interface {
 // A spec is what the node and the flight recorder need to know about any job.
 type spec struct {
 	log           storage.LogID // required of a job that changes one log or returns its View
-	ticket        Ticket        // required in the lane Reads, whose results return in any order
+	ticket        Ticket        // required in the queue Reads, whose results return in any order
 	sets          jobfield.Set  // the fields of Result that the node may read; a replay has no others
-	survives      errorSet      // any other error is fatal, except in the lane Reads
+	survives      errorSet      // any other error is fatal, except in the queue Reads
 	dropsSegments bool          // see DropsSegments
 }
 
@@ -37,7 +37,7 @@ func specOf(j Job) spec {
 	return spec{}
 }
 
-// Describe is for the flight recorder. It returns the log that a job changes, its ticket if it is in the lane Reads,
+// Describe is for the flight recorder. It returns the log that a job changes, its ticket if it is in the queue Reads,
 // and the fields of Result that it sets.
 func Describe(j Job) (storage.LogID, Ticket, jobfield.Set) {
 	s := specOf(j)
@@ -45,7 +45,7 @@ func Describe(j Job) (storage.LogID, Ticket, jobfield.Set) {
 }
 
 // errorSet is a set of storage errors. Each bit stands for the storage.Err variable of the same name,
-// and corrupt for a *storage.DamageError.
+// and corrupt for a *storage.CorruptionError.
 type errorSet uint8
 
 const (
@@ -69,13 +69,13 @@ func (s errorSet) contains(err error) bool {
 		is(unread, storage.ErrUnread) ||
 		is(gone, storage.ErrGone) ||
 		is(unknownLog, storage.ErrUnknownLog) ||
-		s&corrupt != 0 && errors.As(err, new(*storage.DamageError))
+		s&corrupt != 0 && errors.As(err, new(*storage.CorruptionError))
 }
 
 // Fatal reports whether the job has failed in a way that leaves the state of its directory
 // unknown. No later write to that directory can be trusted.
 func (r *Result) Fatal() bool {
-	return r.Err != nil && r.Job.Lane() != Reads && !specOf(r.Job).survives.contains(r.Err)
+	return r.Err != nil && r.Job.Queue() != Reads && !specOf(r.Job).survives.contains(r.Err)
 }
 
 // DropsSegments reports whether a job may leave obsolete files for the next checkpoint to remove, and

@@ -21,7 +21,7 @@ type Recover struct {
 	ReplaceCorruptQuorum bool
 }
 
-func (Recover) Lane() Lane                 { return Logs }
+func (Recover) Queue() QueueKind           { return Logs }
 func (Recover) String() string             { return "recover" }
 func (Recover) spec() spec                 { return spec{sets: jobfield.Recovered} }
 func (j Recover) run(h *Holder, r *Result) { r.Recovered, r.Err = h.open(j) }
@@ -54,7 +54,7 @@ type BeginCheckpoint struct {
 	Options   storage.CheckpointOptions
 }
 
-func (BeginCheckpoint) Lane() Lane       { return Logs }
+func (BeginCheckpoint) Queue() QueueKind { return Logs }
 func (j BeginCheckpoint) String() string { return fmt.Sprintf("checkpoint logs=%d", len(j.Snapshots)) }
 func (BeginCheckpoint) spec() spec {
 	return spec{sets: jobfield.Bytes | jobfield.Reuse, survives: noSpace}
@@ -68,8 +68,8 @@ func (j BeginCheckpoint) run(h *Holder, r *Result) {
 // FinishCheckpoint makes the pending checkpoint durable and recycles the journal before it.
 type FinishCheckpoint struct{}
 
-func (FinishCheckpoint) Lane() Lane     { return Background }
-func (FinishCheckpoint) String() string { return "finish checkpoint" }
+func (FinishCheckpoint) Queue() QueueKind { return Background }
+func (FinishCheckpoint) String() string   { return "finish checkpoint" }
 func (FinishCheckpoint) spec() spec {
 	return spec{sets: jobfield.Bytes | jobfield.Reuse, survives: noSpace}
 }
@@ -85,7 +85,7 @@ type SaveQuorum struct {
 	Replace bool
 }
 
-func (SaveQuorum) Lane() Lane { return Quorum }
+func (SaveQuorum) Queue() QueueKind { return Quorum }
 func (j SaveQuorum) String() string {
 	return fmt.Sprintf("save quorum records=%d replace=%t", len(j.Records), j.Replace)
 }
@@ -104,8 +104,8 @@ type SetAsideSummary struct {
 	First storage.LogID
 }
 
-func (Space) Lane() Lane     { return Reads }
-func (Space) String() string { return "measure space" }
+func (Space) Queue() QueueKind { return Reads }
+func (Space) String() string   { return "measure space" }
 func (j Space) spec() spec {
 	sets := jobfield.Space
 	if j.ListSetAside {
@@ -140,7 +140,7 @@ func zeroIfUnknown(space vfs.Space, err error) (vfs.Space, error) {
 // Close writes a checkpoint and the clean-shutdown marker. It must be the last job.
 type Close struct{ Snapshots []storage.Snapshot }
 
-func (Close) Lane() Lane                 { return Logs }
+func (Close) Queue() QueueKind           { return Logs }
 func (j Close) String() string           { return "close" }
 func (Close) spec() spec                 { return spec{survives: noSpace} }
 func (j Close) run(h *Holder, r *Result) { r.Err = h.store().Close(j.Snapshots) }

@@ -17,7 +17,7 @@ var ErrUnmounted = errors.New("the journal volume is missing")
 // lostName exists in no data directory. A lost journal is mounted there, so that it has no files.
 const lostName = "journal.lost"
 
-// Locate finds the journal, and changes nothing. It returns a *vfs.DamageError if the journal is lost.
+// Locate finds the journal, and changes nothing. It returns a *vfs.CorruptionError if the journal is lost.
 func (m *Mount) Locate() error {
 	if m == nil {
 		return nil
@@ -67,7 +67,7 @@ func (m *Mount) locateOnVolume() error {
 	volume, err := m.cfg.Open(m.marker.volume)
 	if errors.Is(err, fs.ErrNotExist) {
 		m.unmounted = true
-		m.lost = &vfs.DamageError{File: Name, What: fmt.Sprintf("the journal was in %s, which does not exist; mount that volume, unless it is lost", m.marker.volume)}
+		m.lost = &vfs.CorruptionError{File: Name, What: fmt.Sprintf("the journal was in %s, which does not exist; mount that volume, unless it is lost", m.marker.volume)}
 		return nil
 	}
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *Mount) locateOnVolume() error {
 		return err
 	}
 	assert.Reached("journaldir: journal missing from its volume")
-	m.lost = &vfs.DamageError{File: Name, What: fmt.Sprintf("the journal %s is missing from %s, so that volume is empty, another one, "+
+	m.lost = &vfs.CorruptionError{File: Name, What: fmt.Sprintf("the journal %s is missing from %s, so that volume is empty, another one, "+
 		"or not from the same time as the data directory; mount the right volume, unless it is lost", m.marker.name, m.marker.volume)}
 	return nil
 }

@@ -47,7 +47,7 @@ func decodeMarker(b []byte) (*marker, error) {
 // names reports whether the marker refers to a directory of a volume. m may be nil.
 func (m *marker) names(dir string) bool { return m != nil && (dir == m.name || dir == m.previous) }
 
-// readMarker returns the marker of a data directory, or nil if it has none. A corrupt one is a *vfs.DamageError.
+// readMarker returns the marker of a data directory, or nil if it has none. A corrupt one is a *vfs.CorruptionError.
 func readMarker(data vfs.FS, file string) (*marker, error) {
 	if _, err := data.List(file); !errors.Is(err, syscall.ENOTDIR) {
 		return nil, err
@@ -57,7 +57,7 @@ func readMarker(data vfs.FS, file string) (*marker, error) {
 		payload, err = checkpoint.Read(data, file)
 	}
 	if errors.Is(err, syscall.EIO) {
-		err = &vfs.DamageError{File: file, What: "unreadable: " + err.Error()}
+		err = &vfs.CorruptionError{File: file, What: "unreadable: " + err.Error()}
 	}
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ type Mount struct {
 	located   bool
 	marker    *marker
 	borrowed  bool
-	lost      *vfs.DamageError
+	lost      *vfs.CorruptionError
 	unmounted bool // the journal is lost because the path of its volume does not exist
 }
 

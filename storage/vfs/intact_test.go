@@ -31,7 +31,7 @@ func TestChangesByAnotherProgramFail(t *testing.T) {
 	}
 
 	must(os.Truncate(filepath.Join(root, "file"), 0))
-	if _, err := f.ReadAt(data, 0); !errors.As(err, new(*vfs.DamageError)) {
+	if _, err := f.ReadAt(data, 0); !errors.As(err, new(*vfs.CorruptionError)) {
 		t.Errorf("a read of the truncated file: %v", err)
 	}
 	if _, err := f.WriteAt(data, 4); err == nil {

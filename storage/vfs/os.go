@@ -183,7 +183,7 @@ func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
 		// Truncate lowers writeEnd first, so only another program leaves the file shorter.
 		if size, sizeErr := o.Size(); sizeErr == nil && size < end && end == o.writeEnd.Load() {
 			name := o.Name()
-			return n, &DamageError{File: filepath.Base(filepath.Dir(name)) + "/" + filepath.Base(name), Pos: size, What: "another program has truncated the file"}
+			return n, &CorruptionError{File: filepath.Base(filepath.Dir(name)) + "/" + filepath.Base(name), Pos: size, What: "another program has truncated the file"}
 		}
 	}
 	return n, o.withPath(err)

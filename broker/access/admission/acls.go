@@ -127,7 +127,7 @@ func (az *ACLs) Apply(d metadata.Delta) {
 	az.acls = n.Image().ACLs()
 	switch {
 	case az.enabled && az.acls != before:
-		n.Table.Reauthorize(n.Moment(), n.Out)
+		n.Table.Reauthorize(n.EventTime(), n.Output)
 	case before.Len() == 0 && az.acls.Len() > 0:
 		n.Log(slog.LevelWarn, "the cluster has ACLs that this node does not enforce; set authorizer.class.name")
 	}

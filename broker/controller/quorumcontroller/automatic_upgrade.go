@@ -30,7 +30,7 @@ func (u *automaticUpgrade) observe(supported metadata.FeatureLevel) {
 	}
 }
 
-func (o *Office) upgradeIfDue(now clock.Instant, out *Out) {
+func (o *Runtime) upgradeIfDue(now clock.Instant, out *Output) {
 	u := &o.reports.upgrade
 	if !o.runsTimers() || now < u.checkAt {
 		return
@@ -51,7 +51,7 @@ func (o *Office) upgradeIfDue(now clock.Instant, out *Out) {
 		u.level, u.since = level, now
 	case now.Sub(u.since) >= o.cfg.UpgradeDelay:
 		assert.Reached("office: feature level raised automatically")
-		out.Lines = append(out.Lines, Line{
+		out.LogEntries = append(out.LogEntries, LogEntry{
 			Level: slog.LevelInfo, Text: "raising the feature level, which all nodes have long supported",
 			Attrs: []slog.Attr{slog.Int(metadata.FeatureName, int(level))},
 		})

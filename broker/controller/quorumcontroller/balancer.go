@@ -40,7 +40,7 @@ const (
 // changes a leader epoch briefly stalls its partition, so such moves start at least moveInterval apart on
 // average.
 type balancer struct {
-	office          *Office
+	runtime         *Runtime
 	survey          usageSurvey      // collects the brokers' disk usage, which planning needs
 	requests        []balanceRequest // wait for the survey
 	autoPlanPending bool             // automatic planning waits for the survey
@@ -85,20 +85,20 @@ func (b *balancer) reset(now clock.Instant) {
 }
 
 // active reports whether this node is the controller and accepts proposals.
-func (b *balancer) active() bool { return b.office.log.Quorum().AcceptsProposals() }
+func (b *balancer) active() bool { return b.runtime.log.Quorum().AcceptsProposals() }
 
 // tryEnqueue queues a request that carries a BalanceRequest, and starts a survey for it. It reports false
 // for any other request, which the caller must then handle.
-func (b *balancer) tryEnqueue(p pendingResponse, now clock.Instant, out *Out) bool {
+func (b *balancer) tryEnqueue(p pendingResponse, now clock.Instant, out *Output) bool {
 	body, err := wire.BalanceRequestOf(p.request.Body)
 	switch {
 	case err != nil:
-		b.office.proposeResult(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
+		b.runtime.proposeResult(p, controller.Result{Response: wire.ErrorResponse(p.request.Body, err)}, now, out)
 	case body == nil:
 		return false
 	default:
 		b.requests = append(b.requests, balanceRequest{p, body})
-		b.survey.start(b.office.log.Image(), now, out)
+		b.survey.start(b.runtime.log.Image(), now, out)
 	}
 	return true
 }
@@ -122,7 +122,7 @@ func (b *balancer) nextPlanSliceAt() clock.Instant {
 // nextAdvanceAt returns when advancePlan is due. If the image has not changed since the last call, no move has
 // finished, so only the end of a pause can let another start.
 func (b *balancer) nextAdvanceAt() clock.Instant {
-	if b.office.log.ProposedImage().Hash() == b.lastAdvanceHash {
+	if b.runtime.log.ProposedImage().Hash() == b.lastAdvanceHash {
 		return cmp.Or(b.pausedUntil, clock.Never)
 	}
 	return b.lastAdvanceAt.Add(minAdvanceInterval)
@@ -135,7 +135,7 @@ func (b *balancer) nextAutoPlanAt() clock.Instant {
 	return b.lastAutoPlanAt.Add(b.autoPlanInterval)
 }
 
-func (b *balancer) wake(now clock.Instant, out *Out) {
+func (b *balancer) wake(now clock.Instant, out *Output) {
 	if now >= b.nextPlanSliceAt() {
 		if b.round == nil {
 			b.round = &planRound{usage: b.survey.takeResult(), requests: b.requests, includesAutoPlan: b.autoPlanPending, task: b.newTask()}
@@ -150,14 +150,14 @@ func (b *balancer) wake(now clock.Instant, out *Out) {
 	if b.active() && now >= b.nextAutoPlanAt() {
 		b.autoPlanPending = true
 		b.lastAutoPlanAt = now
-		b.survey.start(b.office.log.Image(), now, out)
+		b.survey.start(b.runtime.log.Image(), now, out)
 	}
 }
 
 // advancePlan makes one pass over the plan, after the image has changed or a pause has ended. It retires the
 // finished moves, starts as many as the rate limit allows, and updates the interval of automatic planning.
-func (b *balancer) advancePlan(now clock.Instant, out *Out) {
-	o := b.office
+func (b *balancer) advancePlan(now clock.Instant, out *Output) {
+	o := b.runtime
 	image := o.log.ProposedImage()
 	b.lastAdvanceHash = image.Hash()
 	b.lastAdvanceAt = now
@@ -217,7 +217,7 @@ func (b *balancer) trackFenced(image metadata.Image, now clock.Instant) {
 }
 
 // continuePlanning continues the current round until it is finished or a slice of work is used up.
-func (b *balancer) continuePlanning(now clock.Instant, out *Out) {
+func (b *balancer) continuePlanning(now clock.Instant, out *Output) {
 	current := b.round
 	current.resumeAt = now.Add(planSliceInterval)
 	if b.active() {
@@ -243,12 +243,12 @@ func (b *balancer) continuePlanning(now clock.Instant, out *Out) {
 
 // tryDecide decides or rejects a request of the current round. It reports false if the request needs more
 // slices of planning, which it has begun in the round's task.
-func (b *balancer) tryDecide(req balanceRequest, now clock.Instant, out *Out) bool {
+func (b *balancer) tryDecide(req balanceRequest, now clock.Instant, out *Output) bool {
 	if !b.active() {
 		out.Replies = append(out.Replies, wire.Reply{Caller: req.caller, Response: notControllerResponse(req.request)})
 		return true
 	}
-	o := b.office
+	o := b.runtime
 	c := o.controller.WithContext(req.request.Context())
 	res, done := c.TryBalance(o.log.ProposedImage(), req.request.Body, req.body, b.round.usage, &b.round.task)
 	if done {
@@ -258,14 +258,14 @@ func (b *balancer) tryDecide(req balanceRequest, now clock.Instant, out *Out) bo
 }
 
 // planAutomatically runs one slice of automatic planning, and reports whether that has finished.
-func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
-	o := b.office
+func (b *balancer) planAutomatically(now clock.Instant, out *Output) bool {
+	o := b.runtime
 	dead := b.deadNodes(now)
 	continuous := b.config().Bool("pawl.rebalance.continuous")
 	res, done := o.controller.TryAutoBalance(o.log.ProposedImage(), b.round.usage, continuous, dead, &b.round.task)
 	if len(res.Records) > 0 {
 		assert.Reached("office: automatic replica moves planned")
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "planned automatic replica moves",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "planned automatic replica moves",
 			Attrs: []slog.Attr{slog.Int("partitions", len(res.Records)), slog.String("dead_nodes", fmt.Sprint(dead))}})
 		o.propose(res.Batches(), pendingResponse{}, now, out)
 	}
@@ -273,12 +273,12 @@ func (b *balancer) planAutomatically(now clock.Instant, out *Out) bool {
 }
 
 func (b *balancer) newTask() controller.PlanTask {
-	return controller.PlanTask{SliceSteps: cmp.Or(b.office.cfg.PlanSliceSteps, defaultPlanSliceSteps)}
+	return controller.PlanTask{SliceSteps: cmp.Or(b.runtime.cfg.PlanSliceSteps, defaultPlanSliceSteps)}
 }
 
 // deadNodes updates fencedSince, and returns the brokers that have been fenced for too long.
 func (b *balancer) deadNodes(now clock.Instant) []metadata.NodeID {
-	b.trackFenced(b.office.log.ProposedImage(), now)
+	b.trackFenced(b.runtime.log.ProposedImage(), now)
 	timeout := time.Duration(b.config().Int("pawl.rebalance.dead.node.timeout.ms")) * time.Millisecond
 	fenced := slices.Sorted(maps.Keys(b.fencedSince))
 	withinTimeout := func(n metadata.NodeID) bool { return now.Sub(b.fencedSince[n]) < timeout }
@@ -287,5 +287,5 @@ func (b *balancer) deadNodes(now clock.Instant) []metadata.NodeID {
 
 // config returns this node's static configuration with the cluster-wide dynamic settings applied.
 func (b *balancer) config() metadata.BrokerConfig {
-	return b.office.cfg.Controller.Broker.WithDynamic(b.office.log.ProposedImage(), metadata.EveryBroker)
+	return b.runtime.cfg.Controller.Broker.WithDynamic(b.runtime.log.ProposedImage(), metadata.EveryBroker)
 }

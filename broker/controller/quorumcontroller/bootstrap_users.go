@@ -8,7 +8,7 @@ import (
 
 // withBootstrapUsers adds the configured SCRAM credentials to the records of a registration or
 // heartbeat. It does so only if the cluster has never had a credential, so a deleted user stays deleted.
-func (o *Office) withBootstrapUsers(batches [][]metadata.Record) [][]metadata.Record {
+func (o *Runtime) withBootstrapUsers(batches [][]metadata.Record) [][]metadata.Record {
 	image := o.log.ProposedImage()
 	if len(o.cfg.BootstrapUsers) == 0 || image.HadSCRAMCredentials() {
 		return batches

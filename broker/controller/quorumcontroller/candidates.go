@@ -19,7 +19,7 @@ import (
 // electByLogComparison elects leaders for leaderless partitions whose eligible replicas may lack records. It stores
 // the log positions that a heartbeat reports, and elects the replica with the most advanced log once
 // enough have reported.
-func (o *Office) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Out) {
+func (o *Runtime) electByLogComparison(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, out *Output) {
 	if !o.log.Quorum().AcceptsProposals() { // not the leader, or transferring leadership
 		return
 	}
@@ -48,7 +48,7 @@ func (v quorumView) WaitedBeside(candidate, absent metadata.NodeID, grace time.D
 	return v.q.WaitedBeside(quorum.NodeID(candidate), quorum.NodeID(absent), grace)
 }
 
-func (o *Office) electLeaderless(now clock.Instant, out *Out) {
+func (o *Runtime) electLeaderless(now clock.Instant, out *Output) {
 	if batches := o.controller.ElectLeaderless(o.log.ProposedImage()).Batches(); len(batches) > 0 {
 		o.propose(batches, pendingResponse{}, now, out)
 	}
@@ -67,7 +67,7 @@ func configuresUncleanElections(r metadata.Record) bool {
 }
 
 // holdElection holds an ElectLeaders request that waits for reports, and reports whether it has.
-func (o *Office) holdElection(h heldRequest, now clock.Instant) bool {
+func (o *Runtime) holdElection(h heldRequest, now clock.Instant) bool {
 	h.deadline = cmp.Or(h.deadline, now.Add(2*candidate.UncleanWait))
 	if _, ok := h.request.Body.(*kmsg.ElectLeadersRequest); !ok || now >= h.deadline {
 		return false
@@ -78,11 +78,11 @@ func (o *Office) holdElection(h heldRequest, now clock.Instant) bool {
 }
 
 // logElection warns about an election without a comparison, and about replicas that have lost records.
-func logElection(image metadata.Image, election candidate.Election, out *Out) {
+func logElection(image metadata.Image, election candidate.Election, out *Output) {
 	warn := func(text string, attrs ...slog.Attr) {
 		t, _ := image.TopicByID(election.Partition.Topic)
 		attrs = append([]slog.Attr{slog.String("topic", t.Name), slog.Int("partition", int(election.Partition.Index))}, attrs...)
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
 	// Best has the replicas with the most advanced log, and Behind the others that reported.
 	best := election.Best[0]

@@ -8,7 +8,7 @@ import (
 )
 
 // sweepTokens removes expired delegation tokens. Each heartbeat calls it.
-func (o *Office) sweepTokens(now clock.Instant, clusterTime record.Timestamp, out *Out) {
+func (o *Runtime) sweepTokens(now clock.Instant, clusterTime record.Timestamp, out *Output) {
 	if !o.runsTimers() {
 		return
 	}

@@ -19,14 +19,14 @@ import (
 // leaderships away from it; see package demotion. A heartbeat schedules the next round a full pawl.demotion.interval.ms
 // ahead. A new controller therefore waits too, and a failover cannot make rounds more frequent.
 type demoter struct {
-	office      *Office
+	runtime     *Runtime
 	reports     demotion.Reports
 	nextRoundAt clock.Instant // 0 if none is scheduled
 	resigned    bool          // this node has tried to hand over the controller role in this term
 }
 
 // reset forgets the reports when the active controller changes.
-func (d *demoter) reset() { *d = demoter{office: d.office, reports: demotion.Reports{}} }
+func (d *demoter) reset() { *d = demoter{runtime: d.runtime, reports: demotion.Reports{}} }
 
 // observeHeartbeat records whether a heartbeat reports degradation, and schedules a round if one is needed.
 func (d *demoter) observeHeartbeat(req kmsg.Request, now clock.Instant) {
@@ -34,7 +34,7 @@ func (d *demoter) observeHeartbeat(req kmsg.Request, now clock.Instant) {
 	if !ok {
 		return
 	}
-	image := d.office.log.ProposedImage()
+	image := d.runtime.log.ProposedImage()
 	b, ok := image.Broker(metadata.NodeID(heartbeat.BrokerID))
 	if !ok || int64(b.Epoch) != heartbeat.BrokerEpoch { // not from the registered process
 		return
@@ -55,25 +55,25 @@ func (d *demoter) observeHeartbeat(req kmsg.Request, now clock.Instant) {
 
 // config returns this node's static configuration with the cluster-wide dynamic settings applied.
 func (d *demoter) config() metadata.BrokerConfig {
-	return d.office.cfg.Controller.Broker.WithDynamic(d.office.log.ProposedImage(), metadata.EveryBroker)
+	return d.runtime.cfg.Controller.Broker.WithDynamic(d.runtime.log.ProposedImage(), metadata.EveryBroker)
 }
 
 func (d *demoter) enabled() bool { return d.config().Bool("pawl.demotion.enable") }
 
 func (d *demoter) nextWake() clock.Instant {
-	if d.nextRoundAt == 0 || !d.office.log.Quorum().AcceptsProposals() {
+	if d.nextRoundAt == 0 || !d.runtime.log.Quorum().AcceptsProposals() {
 		return clock.Never
 	}
 	return d.nextRoundAt
 }
 
 // wake runs a round if one is due.
-func (d *demoter) wake(now clock.Instant, out *Out) {
+func (d *demoter) wake(now clock.Instant, out *Output) {
 	if now < d.nextWake() {
 		return
 	}
 	d.nextRoundAt = 0
-	o := d.office
+	o := d.runtime
 	image := o.log.ProposedImage()
 	maxPartitions := int(d.config().Int("pawl.demotion.partitions"))
 	records := demotion.Round(image, d.reports, d.enabled(), maxPartitions)
@@ -99,15 +99,15 @@ func isHandingOver(image metadata.Image, node metadata.NodeID) bool {
 	return false
 }
 
-func logDemotion(before, after metadata.NodeID, out *Out) {
+func logDemotion(before, after metadata.NodeID, out *Output) {
 	if before == after {
 		return
 	}
 	if before != metadata.NoNode {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "broker is no longer demoted", Attrs: []slog.Attr{slog.Int("node", int(before))}})
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "broker is no longer demoted", Attrs: []slog.Attr{slog.Int("node", int(before))}})
 	}
 	if after != metadata.NoNode {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "moving leadership off a degrading broker",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "moving leadership off a degrading broker",
 			Attrs: []slog.Attr{slog.Int("node", int(after))}})
 	}
 }

@@ -92,7 +92,7 @@ func (l *failoverLog) proposed(batches [][]metadata.Record, now clock.Instant) {
 }
 
 // apply follows a committed change, and logs it if this node is the active controller.
-func (l *failoverLog) apply(d metadata.Delta, now clock.Instant, out *Out) {
+func (l *failoverLog) apply(d metadata.Delta, now clock.Instant, out *Output) {
 	if l.brokers == nil {
 		return
 	}
@@ -111,7 +111,7 @@ func (l *failoverLog) apply(d metadata.Delta, now clock.Instant, out *Out) {
 		case !existed || b.Fenced == old.Fenced:
 		case !b.Fenced:
 			c.cause = ""
-			out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "broker unfenced", Attrs: attrs})
+			out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "broker unfenced", Attrs: attrs})
 		default:
 			level, cause := slog.LevelWarn, c.cause
 			if old.InShutdown {
@@ -120,7 +120,7 @@ func (l *failoverLog) apply(d metadata.Delta, now clock.Instant, out *Out) {
 			if cause == "" {
 				cause = "a new process has registered, or an earlier controller has decided it"
 			}
-			out.Lines = append(out.Lines, Line{Level: level, Text: "broker fenced", Attrs: append(attrs, slog.String("cause", cause))})
+			out.LogEntries = append(out.LogEntries, LogEntry{Level: level, Text: "broker fenced", Attrs: append(attrs, slog.String("cause", cause))})
 		}
 	}
 	logPartitionChanges(before, d, out)
@@ -139,14 +139,14 @@ func (s *changeSummary) add(image metadata.Image, p *metadata.Partition, from, t
 	}
 }
 
-func (s *changeSummary) log(level slog.Level, text string, out *Out, attrs ...slog.Attr) {
+func (s *changeSummary) log(level slog.Level, text string, out *Output, attrs ...slog.Attr) {
 	if s.count > 0 {
 		attrs = append([]slog.Attr{slog.Int("partitions", s.count)}, attrs...)
-		out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append(attrs, slog.String("first", strings.Join(s.first, ", ")))})
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: level, Text: text, Attrs: append(attrs, slog.String("first", strings.Join(s.first, ", ")))})
 	}
 }
 
-func logPartitionChanges(before metadata.Image, d metadata.Delta, out *Out) {
+func logPartitionChanges(before metadata.Image, d metadata.Delta, out *Output) {
 	var leaders, isrs changeSummary
 	var leaderless, unclean, shrunk int
 	for _, p := range d.Partitions {

@@ -32,13 +32,13 @@ type pendingUpgrade struct {
 	receivedAt, decideAt clock.Instant
 }
 
-func (o *Office) maxLevel() metadata.FeatureLevel {
+func (o *Runtime) maxLevel() metadata.FeatureLevel {
 	return cmp.Or(o.cfg.MaxLevel, metadata.NewestLevel)
 }
 
 // supportedLevels lists the brokers of image and the members of the quorum by id, each with the highest feature
 // level that it supports. The level is 0 for a node that has not reported one after since.
-func (o *Office) supportedLevels(image metadata.Image, since clock.Instant) []controller.NodeSupport {
+func (o *Runtime) supportedLevels(image metadata.Image, since clock.Instant) []controller.NodeSupport {
 	var nodes []metadata.NodeID
 	for b := range image.Brokers() {
 		nodes = append(nodes, b.Node)
@@ -60,18 +60,18 @@ func (o *Office) supportedLevels(image metadata.Image, since clock.Instant) []co
 	return list
 }
 
-func init() { handlers.Register(kmsg.UpdateFeatures, (*Office).beginUpgrade) }
+func init() { handlers.Register(kmsg.UpdateFeatures, (*Runtime).beginUpgrade) }
 
 // beginUpgrade queues an UpdateFeatures request. It leaves at least half of the
 // request's timeout for the commit.
-func (o *Office) beginUpgrade(p pendingResponse, _ controller.View, now clock.Instant, out *Out) {
+func (o *Runtime) beginUpgrade(p pendingResponse, _ controller.View, now clock.Instant, out *Output) {
 	wait := min(upgradeWait, p.deadline.Sub(now)/2)
 	o.upgrades = append(o.upgrades, pendingUpgrade{pendingResponse: p, receivedAt: now, decideAt: now.Add(wait)})
 	o.decideUpgrades(now, out)
 }
 
 // decideUpgrades decides the queued requests that have nothing left to wait for.
-func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
+func (o *Runtime) decideUpgrades(now clock.Instant, out *Output) {
 	queued := o.upgrades
 	o.upgrades = nil
 	for _, upgrade := range queued {
@@ -96,11 +96,11 @@ func (o *Office) decideUpgrades(now clock.Instant, out *Out) {
 
 // logUnsupported warns about the registration of a node that is too old. The
 // response has no message field, so this is where the operator finds the reason.
-func (o *Office) logUnsupported(req *kmsg.BrokerRegistrationRequest, now clock.Instant, out *Out) {
+func (o *Runtime) logUnsupported(req *kmsg.BrokerRegistrationRequest, now clock.Instant, out *Output) {
 	err := o.log.ProposedImage().StoredLevel().CheckSupported(wire.SupportedLevel(req))
 	if err != nil && now >= o.nextRejectionLogAt {
 		o.nextRejectionLogAt = now.Add(rejectionLogInterval)
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "broker registration rejected",
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "broker registration rejected",
 			Attrs: []slog.Attr{slog.Int("node", int(req.BrokerID)), slog.String("err", err.Error())}})
 	}
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // IsBelowFloor reports whether this node cannot run on image.
-func (o *Office) IsBelowFloor(image metadata.Image) bool {
+func (o *Runtime) IsBelowFloor(image metadata.Image) bool {
 	return image.StoredLevel() < min(metadata.FloorLevel, o.maxLevel())
 }
 
 // ensureLevel reports whether the controller may decide. It stops the node if a migration lacks the operator's consent.
-func (o *Office) ensureLevel(now clock.Instant, out *Out) bool {
+func (o *Runtime) ensureLevel(now clock.Instant, out *Output) bool {
 	image := o.log.ProposedImage()
 	level := min(cmp.Or(o.cfg.BootstrapLevel, metadata.NewestLevel), o.maxLevel())
 	switch {
@@ -44,9 +44,9 @@ func (o *Office) ensureLevel(now clock.Instant, out *Out) bool {
 	return true
 }
 
-func logMigration(image metadata.Image, level metadata.FeatureLevel, migration []metadata.Record, out *Out) {
+func logMigration(image metadata.Image, level metadata.FeatureLevel, migration []metadata.Record, out *Output) {
 	log := func(text string, attrs ...slog.Attr) {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: attrs})
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: text, Attrs: attrs})
 	}
 	log("migrating the metadata, which the old release then cannot open", slog.Int("from", int(image.StoredLevel())), slog.Int("to", int(level)))
 	for _, r := range migration {

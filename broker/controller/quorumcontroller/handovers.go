@@ -12,7 +12,7 @@ import (
 
 // holdForHandover keeps the response to a preferred election pending while a handover under quorum commit is in progress,
 // and reports whether it does.
-func (o *Office) holdForHandover(id metalog.OperationID, p pendingResponse) bool {
+func (o *Runtime) holdForHandover(id metalog.OperationID, p pendingResponse) bool {
 	resp, ok := p.response.(*kmsg.ElectLeadersResponse)
 	if !ok || !controller.AwaitsHandover(o.log.Image(), resp) {
 		return false
@@ -23,7 +23,7 @@ func (o *Office) holdForHandover(id metalog.OperationID, p pendingResponse) bool
 }
 
 // completeHandovers sends the held responses whose handovers have ended, and forgets those that have timed out.
-func (o *Office) completeHandovers(out *Out) {
+func (o *Runtime) completeHandovers(out *Output) {
 	image := o.log.Image()
 	o.handovers = slices.DeleteFunc(o.handovers, func(id metalog.OperationID) bool {
 		if p := o.pending[id]; p.request != nil {

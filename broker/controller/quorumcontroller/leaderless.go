@@ -40,7 +40,7 @@ type leaderlessWarning struct {
 }
 
 // logLeaderless warns while there is no active controller, and names the missing voters.
-func (o *Office) logLeaderless(now clock.Instant, out *Out) {
+func (o *Runtime) logLeaderless(now clock.Instant, out *Output) {
 	warning := &o.leaderless
 	if o.log.Leader() != metadata.NoNode {
 		return
@@ -74,14 +74,14 @@ func (o *Office) logLeaderless(now clock.Instant, out *Out) {
 	warning.cause = cause
 	warning.loggedAt = now
 	if recovery != nil {
-		out.Lines = append(out.Lines, *recovery)
+		out.LogEntries = append(out.LogEntries, *recovery)
 		return
 	}
-	out.Lines = append(out.Lines, o.missingVotersLine(now))
+	out.LogEntries = append(out.LogEntries, o.missingVotersLine(now))
 }
 
 // missingVotersLine returns the general warning about a period without an active controller.
-func (o *Office) missingVotersLine(now clock.Instant) Line {
+func (o *Runtime) missingVotersLine(now clock.Instant) LogEntry {
 	var text string
 	switch {
 	case len(o.log.Quorum().Members()) > 0:
@@ -91,7 +91,7 @@ func (o *Office) missingVotersLine(now clock.Instant) Line {
 	default:
 		text = "no quorum yet: waiting for the controllers to add this node as an observer"
 	}
-	return Line{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
+	return LogEntry{Level: slog.LevelWarn, Text: text, Attrs: []slog.Attr{
 		slog.Duration("elapsed", roundForDisplay(now.Sub(o.leaderless.since))),
 		slog.String("unreachable_voters", o.describeMissingVoters(now)),
 	}}
@@ -99,18 +99,18 @@ func (o *Office) missingVotersLine(now clock.Instant) Line {
 
 // endLeaderless ends a period without an active controller, and logs that if it has caused a
 // warning.
-func (o *Office) endLeaderless(node metadata.NodeID, now clock.Instant, out *Out) {
+func (o *Runtime) endLeaderless(node metadata.NodeID, now clock.Instant, out *Output) {
 	warning := o.leaderless
 	o.leaderless = leaderlessWarning{}
 	if warning.loggedAt != 0 {
-		out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "active controller available again", Attrs: []slog.Attr{
+		out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "active controller available again", Attrs: []slog.Attr{
 			slog.Int("node", int(node)), slog.Duration("elapsed", roundForDisplay(now.Sub(warning.since))),
 		}})
 	}
 }
 
 // isConfiguredVoter reports whether this node is one of the configured controllers.
-func (o *Office) isConfiguredVoter() bool {
+func (o *Runtime) isConfiguredVoter() bool {
 	for _, v := range o.cfg.Quorum.Voters {
 		if metadata.NodeID(v) == o.cfg.Node {
 			return true
@@ -120,7 +120,7 @@ func (o *Office) isConfiguredVoter() bool {
 }
 
 // describeMissingVoters lists the missing voters and how long each has been silent.
-func (o *Office) describeMissingVoters(now clock.Instant) string {
+func (o *Runtime) describeMissingVoters(now clock.Instant) string {
 	var descriptions []string
 	for _, voter := range o.log.Quorum().SilentVoters(now) {
 		node := o.describeNode(metadata.NodeID(voter.Node))
@@ -133,7 +133,7 @@ func (o *Office) describeMissingVoters(now clock.Instant) string {
 }
 
 // describeNode returns a node's id, with its peer address if that is known.
-func (o *Office) describeNode(n metadata.NodeID) string {
+func (o *Runtime) describeNode(n metadata.NodeID) string {
 	if b, ok := o.log.Image().Broker(n); ok && b.PeerHost != "" {
 		return wire.Peer{ID: n, Host: b.PeerHost, Port: b.PeerPort}.String()
 	}
@@ -150,7 +150,7 @@ func roundForDisplay(d time.Duration) time.Duration { return d.Round(100 * time.
 // LeaderlessResponse returns the response to a client's request that timed out before it reached an
 // active controller, and so was not applied. DescribeQuorum gets this node's own view. Other
 // requests get REQUEST_TIMED_OUT, as in Kafka, with a message that names the missing voters.
-func (o *Office) LeaderlessResponse(req kmsg.Request, view controller.View, now clock.Instant, wall record.Timestamp) kmsg.Response {
+func (o *Runtime) LeaderlessResponse(req kmsg.Request, view controller.View, now clock.Instant, wall record.Timestamp) kmsg.Response {
 	if _, ok := req.(*kmsg.DescribeQuorumRequest); ok && o.log.Leader() == metadata.NoNode {
 		view.Quorum = o.quorumView(now, wall)
 		resp, _ := view.Answer(req) // runs the read-only handler of DescribeQuorum

@@ -19,7 +19,7 @@ import (
 func TestLeaderlessWarningNamesMissingVoters(t *testing.T) {
 	c := testConfig(1, 2, 3)
 	c.Controllers = []wire.Peer{{ID: 1, Host: "a", Port: 1}, {ID: 2, Host: "b", Port: 2}, {ID: 3, Host: "c", Port: 3}}
-	var out Out
+	var out Output
 	o, err := New(c, rand.New(rand.NewPCG(1, 2)), nil, &out)
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestLeaderlessWarningNamesMissingVoters(t *testing.T) {
 		if out.Save != nil {
 			o.Saved(now, &out)
 		}
-		for _, l := range out.Lines {
+		for _, l := range out.LogEntries {
 			said = append(said, now)
 			if l.Text != "no quorum yet: waiting for all controllers to connect and bootstrap it, or to join an existing one" {
 				t.Errorf("said: %s", l.Text)
@@ -40,7 +40,7 @@ func TestLeaderlessWarningNamesMissingVoters(t *testing.T) {
 				t.Errorf("missing are %s", got)
 			}
 		}
-		out = Out{}
+		out = Output{}
 	}
 	if len(said) != 2 || said[0] < clock.Instant(leaderlessWarnDelay) || said[0] > clock.Instant(2*leaderlessWarnDelay) {
 		t.Errorf("said at %v", said)

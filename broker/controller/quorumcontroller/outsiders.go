@@ -11,18 +11,18 @@ import (
 
 // Outsiders returns what this node knows of nodes that are not members of its quorum, such as voters
 // that have returned with empty data directories.
-func (o *Office) Outsiders() *quorum.Outsiders { return o.outsiders }
+func (o *Runtime) Outsiders() *quorum.Outsiders { return o.outsiders }
 
 // Disputed returns a non-nil error while the cluster must acknowledge no writes, because its voters have returned empty
 // and another node has the former metadata.
-func (o *Office) Disputed() error {
+func (o *Runtime) Disputed() error {
 	if loss := o.outsiders.Dispute(); loss != nil {
 		return fmt.Errorf("writes are rejected: %s; %s", loss.Cause(), loss.NextStep())
 	}
 	return nil
 }
 
-func (o *Office) updateDispute(now clock.Instant) {
+func (o *Runtime) updateDispute(now clock.Instant) {
 	o.outsiders.UpdateDispute(now, o.log.Image().PartitionCount() > 0)
 }
 
@@ -35,7 +35,7 @@ type dataLossWarning struct {
 
 // watchOutsiders sends the due notices, which tell nodes outside the quorum that it was lost or rebuilt.
 // It also logs when voters have lost their data directories.
-func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
+func (o *Runtime) watchOutsiders(now clock.Instant, out *Output) {
 	out.Messages = append(out.Messages, o.outsiders.Announce(now, o.registeredNodes)...)
 	o.updateDispute(now)
 	loss := o.outsiders.Loss(now)
@@ -48,17 +48,17 @@ func (o *Office) watchOutsiders(now clock.Instant, out *Out) {
 		return
 	}
 	o.dataLossWarning = dataLossWarning{cause: cause, loggedAt: now}
-	line := Line{Level: slog.LevelWarn, Text: "no active controller: voters have lost their data directories", Attrs: []slog.Attr{
+	line := LogEntry{Level: slog.LevelWarn, Text: "no active controller: voters have lost their data directories", Attrs: []slog.Attr{
 		slog.String("cause", cause), slog.String("next_step", loss.NextStep()),
 	}}
 	if loss.Majority { // the voters that still have their data are too few to elect a leader
 		assert.Reached("office: a majority of the voters has returned empty")
 		line.Level, line.Text = slog.LevelError, "the metadata quorum is lost"
 	}
-	out.Lines = append(out.Lines, line)
+	out.LogEntries = append(out.LogEntries, line)
 }
 
-func (o *Office) registeredNodes() (nodes []quorum.NodeID) {
+func (o *Runtime) registeredNodes() (nodes []quorum.NodeID) {
 	for b := range o.log.Image().Brokers() {
 		nodes = append(nodes, quorum.NodeID(b.Node))
 	}

@@ -19,16 +19,16 @@ import (
 
 // handlers has the APIs that need the state of the quorum or of the heartbeats. All
 // other handlers are in package controller.
-var handlers api.Registry[func(o *Office, p pendingResponse, view controller.View, now clock.Instant, out *Out)]
+var handlers api.Registry[func(o *Runtime, p pendingResponse, view controller.View, now clock.Instant, out *Output)]
 
 // Request handles a request that only the active controller may serve (the route api.Controller). view is the state
 // from which read-only requests are served. The request is rejected with NOT_CONTROLLER if this node is not the active
 // controller, or if it would change the metadata during a leadership transfer.
-func (o *Office) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Out) {
+func (o *Runtime) Request(caller wire.Caller, r *wire.Request, view controller.View, now clock.Instant, wall record.Timestamp, out *Output) {
 	o.decide(heldRequest{caller: caller, request: r, view: view, wall: wall}, now, out)
 }
 
-func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
+func (o *Runtime) decide(h heldRequest, now clock.Instant, out *Output) {
 	caller, r, view, wall := h.caller, h.request, h.view, h.wall
 	// After a restart of the whole cluster, the controller must fence all dead processes together
 	// (controller/cold_start.go). So it also rejects its own broker's registration, which the broker retries, until the
@@ -86,7 +86,7 @@ func (o *Office) decide(h heldRequest, now clock.Instant, out *Out) {
 }
 
 // proposeResult proposes the records of a decision. The response waits until they commit.
-func (o *Office) proposeResult(p pendingResponse, res controller.Result, now clock.Instant, out *Out) {
+func (o *Runtime) proposeResult(p pendingResponse, res controller.Result, now clock.Instant, out *Output) {
 	if req, ok := p.request.Body.(*kmsg.BrokerRegistrationRequest); ok {
 		// Warn if the broker does not support the cluster's feature level.
 		o.logUnsupported(req, now, out)

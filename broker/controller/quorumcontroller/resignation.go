@@ -39,7 +39,7 @@ func (r *resignation) observe(records []metadata.Record, now clock.Instant) {
 }
 
 // reviewResignation needs no timer of its own, because the Raft leader wakes at every tick.
-func (o *Office) reviewResignation(now clock.Instant, out *Out) {
+func (o *Runtime) reviewResignation(now clock.Instant, out *Output) {
 	r := &o.resignation
 	if len(r.fenced) == 0 || now < r.reviewAt {
 		return
@@ -53,7 +53,7 @@ func (o *Office) reviewResignation(now clock.Instant, out *Out) {
 		node := metadata.NodeID(m.Node)
 		if slices.Contains(fenced, node) && o.hasFallenSilent(m) && stopsWrites(o.log.Image(), node) {
 			assert.Reached("office: controller resigns for a silent broker")
-			out.Lines = append(out.Lines, Line{
+			out.LogEntries = append(out.LogEntries, LogEntry{
 				Level: slog.LevelWarn, Text: "resigning as the active controller, since another voter may reach a broker that partitions need",
 				Attrs: []slog.Attr{slog.Int("node", int(node))},
 			})
@@ -66,7 +66,7 @@ func (o *Office) reviewResignation(now clock.Instant, out *Out) {
 
 // hasFallenSilent reports whether a node has responded to this controller, and then stopped without a sign that its
 // process has exited.
-func (o *Office) hasFallenSilent(m quorum.MemberStatus) bool {
+func (o *Runtime) hasFallenSilent(m quorum.MemberStatus) bool {
 	downAt, reported := o.reportedDownAt[metadata.NodeID(m.Node)]
 	hasExited := reported && downAt >= m.Heard
 	return !m.Active && m.Heard > o.reports.activeSince && !hasExited

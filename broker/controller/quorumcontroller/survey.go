@@ -18,7 +18,7 @@ import (
 // planned for as if it were down.
 const surveyTimeout = 3 * time.Second
 
-// Call is a request to a broker. Pass its response to Office.HandleResponse.
+// Call is a request to a broker. Pass its response to Runtime.HandleResponse.
 type Call = component.Call
 
 // usageSurvey collects the brokers' disk usage for one round of planning. Sizes are fetched
@@ -31,7 +31,7 @@ type usageSurvey struct {
 }
 
 // start begins a survey unless one is running.
-func (s *usageSurvey) start(image metadata.Image, now clock.Instant, out *Out) {
+func (s *usageSurvey) start(image metadata.Image, now clock.Instant, out *Output) {
 	if s.usage != nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (s *usageSurvey) takeResult() balance.Usage {
 
 // HandleResponse takes the response to a Call, or nil if the call failed, and stores the broker's disk usage in
 // the running survey.
-func (o *Office) HandleResponse(seq uint64, resp any) {
+func (o *Runtime) HandleResponse(seq uint64, resp any) {
 	if r, ok := resp.(*kmsg.DescribeLogDirsResponse); ok {
 		o.noteVerified(r)
 	}

@@ -17,10 +17,10 @@ type Evictions struct {
 }
 
 // Evictions returns those of this process.
-func (o *Office) Evictions() Evictions { return o.evictions }
+func (o *Runtime) Evictions() Evictions { return o.evictions }
 
 // sweepTrash gives up the entries of the trash that a heartbeat asks to evict, or else those that have expired.
-func (o *Office) sweepTrash(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, clusterTime record.Timestamp, out *Out) {
+func (o *Runtime) sweepTrash(req *kmsg.BrokerHeartbeatRequest, now clock.Instant, clusterTime record.Timestamp, out *Output) {
 	image, node := o.log.ProposedImage(), metadata.NodeID(req.BrokerID)
 	if b, ok := image.Broker(node); !ok || int64(b.Epoch) != req.BrokerEpoch || !o.log.Quorum().AcceptsProposals() {
 		return
@@ -31,7 +31,7 @@ func (o *Office) sweepTrash(req *kmsg.BrokerHeartbeatRequest, now clock.Instant,
 		d = o.trash.Sweep(image, now, clusterTime)
 	}
 	if len(d.Records) > 0 {
-		out.Lines = append(out.Lines, d.Lines...)
+		out.LogEntries = append(out.LogEntries, d.LogEntries...)
 		if n := len(d.Evicted); n > 0 {
 			o.evictions = Evictions{o.evictions.Count + int64(n), d.Evicted[n-1].String()}
 		}

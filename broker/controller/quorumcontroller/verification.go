@@ -22,7 +22,7 @@ const (
 	verificationPollInterval = 100 * time.Millisecond
 )
 
-// heldRequest has the arguments of an Office.Request, and the state of its wait if verified is not nil.
+// heldRequest has the arguments of a Runtime.Request, and the state of its wait if verified is not nil.
 type heldRequest struct {
 	caller  wire.Caller
 	request *wire.Request
@@ -34,7 +34,7 @@ type heldRequest struct {
 }
 
 // holdUnverified holds or rejects a request whose records need a verification, and reports whether it has.
-func (o *Office) holdUnverified(h heldRequest, records []metadata.Record, now clock.Instant, out *Out) bool {
+func (o *Runtime) holdUnverified(h heldRequest, records []metadata.Record, now clock.Instant, out *Output) bool {
 	image := o.log.ProposedImage()
 	unverified := slices.DeleteFunc(controller.LosingObjects(image, records), func(p *metadata.Partition) bool {
 		return h.verified[wire.VerifiedLog{Topic: p.Topic, Index: p.Index}]
@@ -66,7 +66,7 @@ func (o *Office) holdUnverified(h heldRequest, records []metadata.Record, now cl
 }
 
 // noteVerified takes a leader's response to a poll.
-func (o *Office) noteVerified(resp *kmsg.DescribeLogDirsResponse) {
+func (o *Runtime) noteVerified(resp *kmsg.DescribeLogDirsResponse) {
 	logs, _ := wire.GetTagBytes(&resp.UnknownTags, wire.TagVerified)
 	for _, h := range o.held {
 		maps.Copy(h.verified, wire.DecodeVerified(logs))
@@ -74,7 +74,7 @@ func (o *Office) noteVerified(resp *kmsg.DescribeLogDirsResponse) {
 }
 
 // retryHeld decides the held requests again. They are in the order of their retryAt.
-func (o *Office) retryHeld(now clock.Instant, out *Out) {
+func (o *Runtime) retryHeld(now clock.Instant, out *Output) {
 	for len(o.held) > 0 && o.held[0].retryAt <= now {
 		h := o.held[0]
 		o.held = slices.Delete(o.held, 0, 1)

@@ -37,13 +37,13 @@ type voterChange struct {
 var errVoterChangeInProgress = fmt.Errorf("%w: another voter change is in progress", wire.ErrTimedOut)
 
 func init() {
-	handlers.Register(kmsg.AddRaftVoter, (*Office).handleVoterChange)
-	handlers.Register(kmsg.RemoveRaftVoter, (*Office).handleVoterChange)
+	handlers.Register(kmsg.AddRaftVoter, (*Runtime).handleVoterChange)
+	handlers.Register(kmsg.RemoveRaftVoter, (*Runtime).handleVoterChange)
 }
 
 // handleVoterChange begins a voter change, or rejects it at once. ChangeVoters only validates the request: it
 // returns either a change with the response for its success, or no change and an error response.
-func (o *Office) handleVoterChange(p pendingResponse, view controller.View, now clock.Instant, out *Out) {
+func (o *Runtime) handleVoterChange(p pendingResponse, view controller.View, now clock.Instant, out *Output) {
 	resp, change, _ := view.ChangeVoters(p.request.Body)
 	if change != nil {
 		// The quorum judges who is active by the time of its last event, which is old if the timers are late.
@@ -70,7 +70,7 @@ func (o *Office) handleVoterChange(p pendingResponse, view controller.View, now 
 
 // proposeVoterChange proposes a change, or returns Kafka's error for it. Transient failures become
 // REQUEST_TIMED_OUT.
-func (o *Office) proposeVoterChange(c *controller.VoterChange) error {
+func (o *Runtime) proposeVoterChange(c *controller.VoterChange) error {
 	if o.voterChange != nil {
 		return errVoterChangeInProgress
 	}
@@ -99,7 +99,7 @@ func (o *Office) proposeVoterChange(c *controller.VoterChange) error {
 }
 
 // voterChangeCommitted runs when the entry that assigns the node its new role has committed.
-func (o *Office) voterChangeCommitted(c *voterChange, out *Out) {
+func (o *Runtime) voterChangeCommitted(c *voterChange, out *Output) {
 	c.committed = true
 	if c.Begun { // the request does not ask to wait for the change to complete
 		o.respondToVoterChange(c, nil, out)
@@ -108,7 +108,7 @@ func (o *Office) voterChangeCommitted(c *voterChange, out *Out) {
 
 // completeVoterChange responds to the change in progress if the membership reflects it. It must be
 // called after everything that can change the membership.
-func (o *Office) completeVoterChange(out *Out) {
+func (o *Runtime) completeVoterChange(out *Output) {
 	if c := o.voterChange; c != nil && c.IsComplete(o.quorumMembers()) {
 		if c.Node == o.cfg.Node && !c.Add {
 			assert.Reached("office: former leader removed as voter after transfer")
@@ -121,7 +121,7 @@ func (o *Office) completeVoterChange(out *Out) {
 // abandonVoterChange ends the change in progress when this node is no longer the leader. The
 // removal of this node itself goes on, because it requires a leadership transfer and the next
 // leader finishes it.
-func (o *Office) abandonVoterChange(leader metadata.NodeID, out *Out) {
+func (o *Runtime) abandonVoterChange(leader metadata.NodeID, out *Output) {
 	c := o.voterChange
 	if c == nil || leader == o.cfg.Node {
 		return
@@ -138,13 +138,13 @@ func (o *Office) abandonVoterChange(leader metadata.NodeID, out *Out) {
 
 // failVoterChange responds that this node is not the leader. The next leader may still finish the
 // change.
-func (o *Office) failVoterChange(c *voterChange, out *Out) {
+func (o *Runtime) failVoterChange(c *voterChange, out *Output) {
 	o.respondToVoterChange(c, fmt.Errorf("%w: node %d is no longer the leader", metadata.ErrNotQuorumLeader, o.cfg.Node), out)
 }
 
 // expireVoterChange responds to the change in progress if it has timed out. The change may still
 // take effect.
-func (o *Office) expireVoterChange(now clock.Instant, out *Out) {
+func (o *Runtime) expireVoterChange(now clock.Instant, out *Output) {
 	if c := o.voterChange; c != nil && now >= c.deadline {
 		assert.Reached("office: voter change timed out")
 		o.respondToVoterChange(c, fmt.Errorf("%w: the voter change is still in progress", wire.ErrTimedOut), out)
@@ -153,7 +153,7 @@ func (o *Office) expireVoterChange(now clock.Instant, out *Out) {
 }
 
 // respondToVoterChange sends a change's response, at most once.
-func (o *Office) respondToVoterChange(c *voterChange, err error, out *Out) {
+func (o *Runtime) respondToVoterChange(c *voterChange, err error, out *Output) {
 	if c.response == nil {
 		return
 	}
@@ -166,7 +166,7 @@ func (o *Office) respondToVoterChange(c *voterChange, err error, out *Out) {
 
 // quorumMembers returns the quorum's members in the controller's type. Awaited marks an observer that is to
 // become a voter.
-func (o *Office) quorumMembers() []controller.QuorumMember {
+func (o *Runtime) quorumMembers() []controller.QuorumMember {
 	var list []controller.QuorumMember
 	q := o.log.Quorum()
 	for _, m := range q.Members() {

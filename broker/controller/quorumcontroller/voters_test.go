@@ -22,7 +22,7 @@ import (
 // testCluster is a set of nodes with instant disks and network. Nodes 1 to 3 are configured
 // controllers, and the others observers.
 type testCluster struct {
-	nodes      []*Office // nodes[i] is node i+1
+	nodes      []*Runtime // nodes[i] is node i+1
 	now        clock.Instant
 	isolated   []quorum.NodeID // these reach only each other
 	text       strings.Builder
@@ -34,7 +34,7 @@ func newTestCluster(t *testing.T, nodes int) *testCluster {
 	for id := quorum.NodeID(1); int(id) <= nodes; id++ {
 		c := testConfig(1, 2, 3)
 		c.Node, c.Quorum.ID, c.Controller.Node, c.VoterTimeout = metadata.NodeID(id), id, metadata.NodeID(id), 5*time.Second
-		o, err := New(c, rand.New(rand.NewPCG(uint64(id), 2)), nil, &Out{})
+		o, err := New(c, rand.New(rand.NewPCG(uint64(id), 2)), nil, &Output{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func newTestCluster(t *testing.T, nodes int) *testCluster {
 }
 
 // deliver has everything saved, and every message arrive that can.
-func (g *testCluster) deliver(from quorum.NodeID, got *Out) {
+func (g *testCluster) deliver(from quorum.NodeID, got *Output) {
 	sync(g.nodes[from-1], got)
 	messages := got.Messages
 	for _, r := range got.Replies {
@@ -62,12 +62,12 @@ func (g *testCluster) deliver(from quorum.NodeID, got *Out) {
 		}
 		g.text.WriteByte('\n')
 	}
-	*got = Out{}
+	*got = Output{}
 	for _, m := range messages {
 		if slices.Contains(g.isolated, from) != slices.Contains(g.isolated, m.To) {
 			continue
 		}
-		var next Out
+		var next Output
 		g.nodes[m.To-1].Received(&wire.QuorumMessages{From: metadata.NodeID(from), Messages: [][]byte{m.Marshal()}}, g.now, &next)
 		g.deliver(m.To, &next)
 	}
@@ -107,7 +107,7 @@ func (g *testCluster) advance(d time.Duration, done func() bool) {
 		g.now = max(g.now, next)
 		for i, o := range g.nodes {
 			if o.NextWake() <= g.now {
-				var out Out
+				var out Output
 				o.Wake(g.now, &out)
 				g.deliver(quorum.NodeID(i+1), &out)
 				g.printStatus()
@@ -126,7 +126,7 @@ func (g *testCluster) leader() quorum.NodeID {
 }
 
 func (g *testCluster) ask(at quorum.NodeID, conn uint64, body kmsg.Request) {
-	var out Out
+	var out Output
 	g.nodes[at-1].Request(wire.Caller{Conn: conn}, &wire.Request{Body: body, Peer: wire.NoPeer}, controller.View{}, g.now, 0, &out)
 	g.deliver(at, &out)
 	g.printStatus()
@@ -227,7 +227,7 @@ func TestDueWorkRunsAfterAFailedTransfer(t *testing.T) {
 	}
 	g.advance(time.Minute, func() bool { return g.leader() != 0 })
 	o := g.nodes[g.leader()-1]
-	var lost Out
+	var lost Output
 	o.Resign(g.now, &lost)
 	if sync(o, &lost); o.log.Quorum().AcceptsProposals() {
 		t.Fatal("it does not hand over")
@@ -253,11 +253,11 @@ func TestUnregisteringRemovesEveryIncarnation(t *testing.T) {
 	g.advance(2*time.Second, nil)
 	cfg := testConfig(1, 2, 3)
 	cfg.Node, cfg.Quorum.ID = 4, 4
-	again, err := New(cfg, rand.New(rand.NewPCG(9, 9)), nil, &Out{})
+	again, err := New(cfg, rand.New(rand.NewPCG(9, 9)), nil, &Output{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said, heard Out
+	var said, heard Output
 	again.Wake(g.now, &said)
 	sync(again, &said)
 	for _, m := range said.Messages {

@@ -25,8 +25,8 @@ const (
 
 // Decision is a batch of records to propose, and the log lines that explain it.
 type Decision struct {
-	Records []metadata.Record
-	Lines   []component.Line
+	Records    []metadata.Record
+	LogEntries []component.LogEntry
 	// Evicted has the effects of the entries that are given up before their time.
 	Evicted []impact.Effect
 }
@@ -44,7 +44,7 @@ func (d *Decision) giveUp(t *metadata.Topic, level slog.Level, reason string) {
 		r, text = t.TrashRecord(metadata.Trash{}), "applying a lowered retention"
 	}
 	d.Records = append(d.Records, r)
-	d.Lines = append(d.Lines, component.Line{Level: level, Text: text, Attrs: []slog.Attr{slog.String("topic", t.Name), slog.String("reason", reason)}})
+	d.LogEntries = append(d.LogEntries, component.LogEntry{Level: level, Text: text, Attrs: []slog.Attr{slog.String("topic", t.Name), slog.String("reason", reason)}})
 }
 
 // oldestFirst returns the entries of the trash. Those without a time come last.

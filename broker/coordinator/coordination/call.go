@@ -70,7 +70,7 @@ func newCallQueues() callQueues {
 
 // add sends a call at once, unless it has a Batcher and its destination is at the limit of requests in
 // flight. It then waits until finish sends it.
-func (cq *callQueues) add(c shardCall, out *Out) {
+func (cq *callQueues) add(c shardCall, out *Output) {
 	if c.Batcher != nil {
 		q := cq.queues[c.destination()]
 		if q == nil {
@@ -87,7 +87,7 @@ func (cq *callQueues) add(c shardCall, out *Out) {
 }
 
 // send emits one request for a batch of calls that have the same destination.
-func (cq *callQueues) send(batch []shardCall, out *Out) {
+func (cq *callQueues) send(batch []shardCall, out *Output) {
 	req := batch[0].Request
 	if len(batch) > 1 {
 		requests := make([]kmsg.Request, len(batch))
@@ -102,7 +102,7 @@ func (cq *callQueues) send(batch []shardCall, out *Out) {
 }
 
 // finish returns the calls of a completed request and sends the next batch in its place.
-func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
+func (cq *callQueues) finish(seq uint64, out *Output) []shardCall {
 	batch := cq.inFlight[seq]
 	delete(cq.inFlight, seq)
 	if len(batch) == 0 || batch[0].Batcher == nil {
@@ -125,9 +125,9 @@ func (cq *callQueues) finish(seq uint64, out *Out) []shardCall {
 }
 
 // Call sends a request that belongs to no shard. Its Done callback receives nil for the Effects.
-func (rt *Runtime) Call(c Call, out *Out) { rt.sendCall(c, nil, out) }
+func (rt *Runtime) Call(c Call, out *Output) { rt.sendCall(c, nil, out) }
 
-func (rt *Runtime) sendCall(c Call, from *partition, out *Out) {
+func (rt *Runtime) sendCall(c Call, from *partition, out *Output) {
 	if c.To == rt.self {
 		c.Batcher = nil // queueing would save nothing
 	}
@@ -137,7 +137,7 @@ func (rt *Runtime) sendCall(c Call, from *partition, out *Out) {
 // CallDone takes the result of a PeerCall, and runs the Done callback of each call that the request
 // combined. After an error, all of them get that error and a nil response. The callbacks of shards that
 // have been unloaded do not run.
-func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at Moment, out *Out) {
+func (rt *Runtime) CallDone(seq uint64, resp kmsg.Response, err error, at EventTime, out *Output) {
 	batch := rt.calls.finish(seq, out)
 	responses := []kmsg.Response{resp}
 	if resp != nil && len(batch) > 1 {

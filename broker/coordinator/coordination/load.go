@@ -56,20 +56,20 @@ type ReadResult struct {
 }
 
 // requestRead asks for the next region of p's log. The result arrives at ReadDone.
-func (rt *Runtime) requestRead(p *partition, out *Out) {
+func (rt *Runtime) requestRead(p *partition, out *Output) {
 	p.load.retryAt = clock.Never
 	seq := rt.trackInFlight(p)
 	out.Reads = append(out.Reads, Read{Seq: seq, Index: p.index, Epoch: p.epoch, From: p.load.nextOffset, MaxBytes: rt.cfg.LoadBytes})
 }
 
-func (rt *Runtime) scheduleRead(p *partition, at Moment) {
+func (rt *Runtime) scheduleRead(p *partition, at EventTime) {
 	p.load.retryAt = at.Now.Add(rt.cfg.RetryDelay)
 	rt.scheduleWake(p)
 }
 
 // PartitionOffline discards the shard of a partition that has gone offline, and loads it again once
 // the partition can be read.
-func (rt *Runtime) PartitionOffline(index int32, at Moment, out *Out) {
+func (rt *Runtime) PartitionOffline(index int32, at EventTime, out *Output) {
 	if p := rt.ledPartitions[index]; p != nil {
 		rt.reload(p, at, out)
 	}
@@ -78,7 +78,7 @@ func (rt *Runtime) PartitionOffline(index int32, at Moment, out *Out) {
 // reload discards the shard of a partition that has gone offline or whose append has failed, and schedules
 // the load of a new one in the same leader epoch. The delay before that load doubles with each reload until
 // an append commits, from Config.RetryDelay up to Config.MaxReloadDelay.
-func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
+func (rt *Runtime) reload(p *partition, at EventTime, out *Output) {
 	rt.unload(p, out)
 	next := rt.addPartition(p.index, p.epoch)
 	next.load.reloadDelay = max(rt.cfg.RetryDelay, min(2*p.load.reloadDelay, rt.cfg.MaxReloadDelay))
@@ -88,7 +88,7 @@ func (rt *Runtime) reload(p *partition, at Moment, out *Out) {
 
 // ReadDone takes the result of a Read, and starts the job that decodes the region. A failed Read is
 // repeated after a pause.
-func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, out *Out) {
+func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at EventTime, out *Output) {
 	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
@@ -133,7 +133,7 @@ func (rt *Runtime) ReadDone(seq uint64, res ReadResult, err error, at Moment, ou
 // LoadDone takes the result of a job.Load, replays its records on the shard, and continues the load. After
 // any error the load is retried. That is enough for storage.ErrGone, which means that the region no
 // longer exists. The caller must also report any other error to the replica that owns the log.
-func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
+func (rt *Runtime) LoadDone(seq uint64, res job.Result, at EventTime, out *Output) {
 	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
@@ -145,7 +145,7 @@ func (rt *Runtime) LoadDone(seq uint64, res job.Result, at Moment, out *Out) {
 	}
 
 	from := p.load.nextOffset
-	rt.runInSlices(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at EventTime, out *Output) bool {
 		if p.unloaded {
 			return true
 		}
@@ -168,7 +168,7 @@ const (
 )
 
 // replaySlice replays the first records of res, and removes them from it.
-func (rt *Runtime) replaySlice(p *partition, res *job.Result, at Moment, out *Out) {
+func (rt *Runtime) replaySlice(p *partition, res *job.Result, at EventTime, out *Output) {
 	batches := res.TxnBatches
 	for n := 0; len(res.Records) > 0 && (at.Budget.Spend(1) || n < minReplayRecords); n++ {
 		r := &res.Records[0]
@@ -197,7 +197,7 @@ func (rt *Runtime) replaySlice(p *partition, res *job.Result, at Moment, out *Ou
 
 // continueLoad reads the next region, waits for the high watermark to reach the log end, or starts the
 // shard. advanced says whether the last read made progress; if it did not, the next one is delayed.
-func (rt *Runtime) continueLoad(p *partition, advanced bool, at Moment, out *Out) {
+func (rt *Runtime) continueLoad(p *partition, advanced bool, at EventTime, out *Output) {
 	l := &p.load
 	switch {
 	case l.nextOffset < l.highWatermark && advanced:

@@ -19,10 +19,10 @@ type pendingRequest struct {
 	route Route
 	// The response goes to done if that is set, and otherwise to caller.
 	caller wire.Caller
-	done   func(kmsg.Response, *Out)
+	done   func(kmsg.Response, *Output)
 }
 
-func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
+func (r pendingRequest) respond(resp kmsg.Response, out *Output) {
 	if r.done != nil {
 		r.done(resp, out)
 		return
@@ -30,7 +30,9 @@ func (r pendingRequest) respond(resp kmsg.Response, out *Out) {
 	out.Replies = append(out.Replies, wire.Reply{Caller: r.caller, Response: wire.Response{Body: resp}})
 }
 
-func (r pendingRequest) fail(err error, out *Out) { r.respond(r.route.ErrorResponse(r.body, err), out) }
+func (r pendingRequest) fail(err error, out *Output) {
+	r.respond(r.route.ErrorResponse(r.body, err), out)
+}
 
 // indexOf returns the partition that a coordinator key hashes to.
 func (rt *Runtime) indexOf(key string) int32 {
@@ -54,7 +56,7 @@ func (rt *Runtime) locate(index int32) (*partition, error) {
 
 // passToShard passes a request to the shard of a partition. The shard sees a substitute wire.Caller, whose Seq is
 // the request's key in partition.requests, so that reply can match the response to the request.
-func (rt *Runtime) passToShard(index int32, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+func (rt *Runtime) passToShard(index int32, req pendingRequest, r *wire.Request, at EventTime, out *Output) {
 	p, err := rt.locate(index)
 	if err != nil {
 		req.fail(err, out)
@@ -68,7 +70,7 @@ func (rt *Runtime) passToShard(index int32, req pendingRequest, r *wire.Request,
 
 // reply sends a shard's response to the request that its substitute caller identifies. It does nothing if
 // that request has already been answered.
-func (p *partition) reply(r wire.Reply, out *Out) {
+func (p *partition) reply(r wire.Reply, out *Output) {
 	if req, ok := p.requests[r.Caller.Seq]; ok {
 		delete(p.requests, r.Caller.Seq)
 		req.respond(r.Response.Body.(kmsg.Response), out)
@@ -76,7 +78,7 @@ func (p *partition) reply(r wire.Reply, out *Out) {
 }
 
 // fail answers the request with an error, unless it has already been answered. id is its key in p.requests.
-func (p *partition) fail(id uint64, err error, out *Out) {
+func (p *partition) fail(id uint64, err error, out *Output) {
 	if req, ok := p.requests[id]; ok {
 		delete(p.requests, id)
 		req.fail(err, out)
@@ -84,7 +86,7 @@ func (p *partition) fail(id uint64, err error, out *Out) {
 }
 
 // failAll fails every pending request, connection by connection.
-func (p *partition) failAll(err error, out *Out) {
+func (p *partition) failAll(err error, out *Output) {
 	ids := slices.Sorted(maps.Keys(p.requests))
 	slices.SortStableFunc(ids, func(a, b uint64) int { return cmp.Compare(p.requests[a].caller.Conn, p.requests[b].caller.Conn) })
 	for _, id := range ids {

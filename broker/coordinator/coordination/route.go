@@ -26,7 +26,7 @@ type Routing[Req kmsg.Request, Resp kmsg.Response] struct {
 	// All is for an API without a key, such as ListGroups. It returns the response without entries, and the Lister
 	// whose entries Merge adds for all shards of this node. With a nil Lister the response is complete. Unlike other
 	// responses, this one waits neither for writes to commit nor for proof that the node is still the leader.
-	All func(Req, Moment) (Resp, Lister[Resp])
+	All func(Req, EventTime) (Resp, Lister[Resp])
 	// Index, if set beside All, reports whether a request names one partition, whose shard then serves it.
 	Index func(Req) (int32, bool)
 	// MapError, if set, replaces errors of the runtime that clients of the API do not expect.
@@ -51,7 +51,7 @@ type Route interface {
 	// ErrorResponse returns the response with which the runtime rejects req.
 	ErrorResponse(req kmsg.Request, err error) kmsg.Response
 
-	dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out)
+	dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at EventTime, out *Output)
 }
 
 // ErrorResponse implements Route.
@@ -63,11 +63,11 @@ func (ro *Routing[Req, Resp]) ErrorResponse(req kmsg.Request, err error) kmsg.Re
 }
 
 // HandleRequest serves a request of one of the coordinator's APIs.
-func (rt *Runtime) HandleRequest(caller wire.Caller, r *wire.Request, at Moment, out *Out) {
+func (rt *Runtime) HandleRequest(caller wire.Caller, r *wire.Request, at EventTime, out *Output) {
 	rt.def.Route(r.Body).dispatch(rt, caller, r, at, out)
 }
 
-func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at Moment, out *Out) {
+func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.Request, at EventTime, out *Output) {
 	req := pendingRequest{caller: caller, body: r.Body, route: ro}
 	if ro.Index != nil {
 		if index, ok := ro.Index(r.Body.(Req)); ok {
@@ -89,7 +89,7 @@ func (ro *Routing[Req, Resp]) dispatch(rt *Runtime, caller wire.Caller, r *wire.
 }
 
 // dispatchToOne passes a request that has a single key to the shard of that key.
-func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *wire.Request, at Moment, out *Out) {
+func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *wire.Request, at EventTime, out *Output) {
 	if ro.Precheck != nil && r.Peer == wire.NoPeer {
 		if resp, answered := ro.Precheck(r.Body.(Req), rt.image); answered {
 			req.respond(resp, out)
@@ -106,7 +106,7 @@ func (ro *Routing[Req, Resp]) dispatchToOne(rt *Runtime, req pendingRequest, r *
 
 // dispatchToMany passes each part of a split request to its shard, in slices, and responds to the whole request with
 // the merged responses once all have arrived.
-func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, r wire.Request, parts []Req, at Moment, out *Out) {
+func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, r wire.Request, parts []Req, at EventTime, out *Output) {
 	resp := whole.body.ResponseKind().(Resp)
 	switch {
 	case len(parts) == 0:
@@ -118,7 +118,7 @@ func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, 
 	}
 	responses := make([]kmsg.Response, len(parts))
 	dispatched, merged := 0, 0
-	receive := func(i int, part kmsg.Response, out *Out) {
+	receive := func(i int, part kmsg.Response, out *Output) {
 		for responses[i] = part; merged < len(parts) && responses[merged] != nil; merged++ {
 			ro.Merge(resp, responses[merged].(Resp))
 			responses[merged] = nil
@@ -127,12 +127,12 @@ func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, 
 			whole.respond(resp, out)
 		}
 	}
-	rt.runInSlices(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at EventTime, out *Output) bool {
 		for more := true; more && dispatched < len(parts); more = at.Budget.Spend(itemsPerKey) {
 			i, part := dispatched, r
 			dispatched++
 			part.Body = parts[i]
-			done := func(resp kmsg.Response, out *Out) { receive(i, resp, out) }
+			done := func(resp kmsg.Response, out *Output) { receive(i, resp, out) }
 			ro.dispatchToOne(rt, pendingRequest{body: part.Body, route: ro, done: done}, &part, at, out)
 		}
 		return dispatched == len(parts)
@@ -141,7 +141,7 @@ func (ro *Routing[Req, Resp]) dispatchToMany(rt *Runtime, whole pendingRequest, 
 
 // dispatchToAll answers a request with ro.All, in slices. It fails the request if any shard is still loading, or is
 // unloaded before it has been listed.
-func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at Moment, out *Out) {
+func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at EventTime, out *Output) {
 	remaining := slices.Collect(rt.sortedPartitions)
 	if slices.ContainsFunc(remaining, func(p *partition) bool { return !p.serving() }) {
 		req.fail(wire.ErrCoordinatorLoading, out)
@@ -157,7 +157,7 @@ func (ro *Routing[Req, Resp]) dispatchToAll(rt *Runtime, req pendingRequest, at 
 		filter = rt.TakeListFilter(req.caller)
 	}
 	var sweep component.Sweep
-	rt.runInSlices(func(at Moment, out *Out) bool {
+	rt.runInSlices(func(at EventTime, out *Output) bool {
 		for len(remaining) > 0 {
 			if remaining[0].unloaded {
 				req.fail(wire.ErrCoordinatorLoading, out)

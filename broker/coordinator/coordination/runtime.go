@@ -14,7 +14,7 @@
 //   - A response that waits longer than Config.Timeout for a write becomes
 //     COORDINATOR_NOT_AVAILABLE. The write may still commit.
 //
-// The runtime does no I/O. It asks its node for reads, appends and calls through an Out, and each result
+// The runtime does no I/O. It asks its node for reads, appends and calls through an Output, and each result
 // returns with the sequence number of its request. A shard, in turn, describes the result of an operation in
 // an Effects, which Runtime.applyEffects carries out.
 //
@@ -65,23 +65,23 @@ type Config struct {
 	MaxReloadDelay time.Duration
 }
 
-// Out is the work that the node must do for the runtime. Each read, load, append and call
+// Output is the work that the node must do for the runtime. Each read, load, append and call
 // gets exactly one result, through ReadDone, LoadDone, AppendDone or CallDone.
-type Out struct {
-	Replies []wire.Reply
-	Lines   []Line
-	Reads   []Read     // each locates the committed region of a local log from an offset on
-	Loads   []job.Load // each decodes the records of such a region
-	Appends []Append
-	Calls   []PeerCall // requests to brokers, possibly to this one
+type Output struct {
+	Replies    []wire.Reply
+	LogEntries []LogEntry
+	Reads      []Read     // each locates the committed region of a local log from an offset on
+	Loads      []job.Load // each decodes the records of such a region
+	Appends    []Append
+	Calls      []PeerCall // requests to brokers, possibly to this one
 	// ConfirmLeadership lists the partitions that have responses waiting because the broker has no lease. The node
 	// should verify that it still leads each, and call LeadershipConfirmed if it does.
 	ConfirmLeadership []int32
 }
 
 // Empty reports whether there is nothing to do.
-func (o *Out) Empty() bool {
-	return len(o.Replies)+len(o.Lines)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls)+len(o.ConfirmLeadership) == 0
+func (o *Output) Empty() bool {
+	return len(o.Replies)+len(o.LogEntries)+len(o.Reads)+len(o.Loads)+len(o.Appends)+len(o.Calls)+len(o.ConfirmLeadership) == 0
 }
 
 // Runtime runs the shards of one coordinator on one node.
@@ -104,8 +104,8 @@ type Runtime struct {
 	lastSeq       uint64                // the last key used in inFlight
 	lastRequestID uint64                // the last key used in any partition.requests
 	calls         callQueues
-	tasks         component.Tasks[Out] // replays, lists and requests with many keys
-	firstToWake   int                  // the position in ledIndexes at which the next Wake begins
+	tasks         component.Tasks[Output] // replays, lists and requests with many keys
+	firstToWake   int                     // the position in ledIndexes at which the next Wake begins
 
 	// leaseEnd is when the broker's lease ends. Until then the broker may answer as the leader of its
 	// partitions without further proof that it still is.
@@ -147,7 +147,7 @@ func New(def Definition, cfg Config, self metadata.NodeID) *Runtime {
 func (rt *Runtime) Topic() string { return rt.def.Topic }
 
 // SetImage loads and unloads shards as leadership changes, and passes the image on.
-func (rt *Runtime) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
+func (rt *Runtime) SetImage(image metadata.Image, delta metadata.Delta, at EventTime, out *Output) {
 	rt.image = image
 	topic, ok := image.Topic(rt.def.Topic)
 	// If the topic is gone or has a new id, every shard belongs to a topic that no longer exists.
@@ -193,7 +193,7 @@ func (rt *Runtime) sortedPartitions(yield func(*partition) bool) {
 
 // applyPartitionState acts on the new metadata of one partition. It unloads the shard if the leader or the leader epoch
 // has changed, and starts a load if this node is the leader and has no shard.
-func (rt *Runtime) applyPartitionState(state *metadata.Partition, out *Out) {
+func (rt *Runtime) applyPartitionState(state *metadata.Partition, out *Output) {
 	p := rt.ledPartitions[state.Index]
 	if p != nil && (state.Leader != rt.self || state.LeaderEpoch != p.epoch) {
 		assert.Reached("coordinator: shard leadership lost")
@@ -218,7 +218,7 @@ func (rt *Runtime) addPartition(index int32, epoch record.LeaderEpoch) *partitio
 
 // unload discards p's shard. Its pending requests get NOT_COORDINATOR, and the callers of AppendMarker
 // whose markers are still in flight get NOT_LEADER_OR_FOLLOWER.
-func (rt *Runtime) unload(p *partition, out *Out) {
+func (rt *Runtime) unload(p *partition, out *Output) {
 	p.unloaded = true
 	delete(rt.ledPartitions, p.index)
 	rt.ledIndexes = slices.Sorted(maps.Keys(rt.ledPartitions))
@@ -261,15 +261,15 @@ func (rt *Runtime) scheduleWake(p *partition) {
 }
 
 // runInSlices calls slice now, which usually suffices, and then in later steps until it is done.
-func (rt *Runtime) runInSlices(slice func(Moment, *Out) (done bool), at Moment, out *Out) {
+func (rt *Runtime) runInSlices(slice func(EventTime, *Output) (done bool), at EventTime, out *Output) {
 	if !slice(at, out) {
-		rt.tasks.Continue(at, func(at Moment, out *Out) { rt.runInSlices(slice, at, out) })
+		rt.tasks.Continue(at, func(at EventTime, out *Output) { rt.runInSlices(slice, at, out) })
 	}
 }
 
 // Wake continues a task, retries loads, times out responses and runs the shards' timers. Once a shard has used up the
 // budget, the others wait for the next call, which begins with them.
-func (rt *Runtime) Wake(at Moment, out *Out) {
+func (rt *Runtime) Wake(at EventTime, out *Output) {
 	rt.tasks.Wake(at, out)
 	if at.Now < rt.wakeAt {
 		return
@@ -325,7 +325,7 @@ func (rt *Runtime) activeShard(p *partition) ActiveShard {
 	return ActiveShard{storage.LogID{Topic: rt.topic, Partition: p.index}, p.epoch, p.shard}
 }
 
-func (rt *Runtime) warn(p *partition, out *Out, text string, err error, attrs ...slog.Attr) {
+func (rt *Runtime) warn(p *partition, out *Output, text string, err error, attrs ...slog.Attr) {
 	common := []slog.Attr{slog.String("topic", rt.def.Topic), slog.Int("partition", int(p.index)), slog.String("err", err.Error())}
-	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: text, Attrs: append(common, attrs...)})
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: text, Attrs: append(common, attrs...)})
 }

@@ -37,8 +37,8 @@ type script struct {
 	t      *testing.T
 	rt     *Runtime
 	image  metadata.Image
-	at     Moment
-	out    Out
+	at     EventTime
+	out    Output
 	store  *job.Holder
 	views  [2]storage.View
 	reads  []Read
@@ -175,7 +175,7 @@ func (s *script) load(uncommitted record.Offset) {
 
 func (s *script) drain() {
 	out := s.out
-	s.out, s.reads = Out{}, slices.Concat(s.reads, out.Reads)
+	s.out, s.reads = Output{}, slices.Concat(s.reads, out.Reads)
 	for _, a := range out.Appends {
 		s.append(a.Index, a.Batch)
 		fmt.Fprintf(&s.text, "append %d to partition %d\n", a.Seq, a.Index)
@@ -194,7 +194,7 @@ func (s *script) drain() {
 		}
 		s.text.WriteString("\n")
 	}
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		fmt.Fprintf(&s.text, "%v %s\n", l.Level, l.Text)
 	}
 }

@@ -25,23 +25,23 @@ type Shard interface {
 	Replay(Entry) error
 	// Start is called once, when the whole log is committed and replayed, before any
 	// of the methods below.
-	Start(image metadata.Image, at Moment, fx *Effects)
+	Start(image metadata.Image, at EventTime, fx *Effects)
 	// Handle serves a request. The shard replies to the caller exactly once, in this
 	// operation or a later one.
-	Handle(caller wire.Caller, r *wire.Request, at Moment, fx *Effects)
+	Handle(caller wire.Caller, r *wire.Request, at EventTime, fx *Effects)
 	// SetImage reports a change of the cluster's metadata.
-	SetImage(image metadata.Image, d metadata.Delta, at Moment, fx *Effects)
+	SetImage(image metadata.Image, d metadata.Delta, at EventTime, fx *Effects)
 	// NextWake returns when Wake is due, or clock.Never.
 	NextWake() clock.Instant
 	// Wake runs the timers that are due.
-	Wake(at Moment, fx *Effects)
+	Wake(at EventTime, fx *Effects)
 }
 
 // SlicedStarter is a Shard whose Start may leave work to its Wake. It gets no request while Starting is true.
 type SlicedStarter interface{ Starting() bool }
 
-// Moment is the time of an event.
-type Moment = component.Moment
+// EventTime is the time of an event.
+type EventTime = component.EventTime
 
 // Record is a record of the coordinator's topic. A nil Value is a tombstone.
 type Record struct{ Key, Value []byte }
@@ -64,7 +64,7 @@ type Txn struct {
 }
 
 // Operation is a callback that runs like a method of the shard.
-type Operation func(at Moment, fx *Effects)
+type Operation func(at EventTime, fx *Effects)
 
 // Effects is the result of one operation of a shard.
 type Effects struct {
@@ -74,8 +74,8 @@ type Effects struct {
 	// Calls do not wait for writes. Make a call that depends on one from Write.Committed.
 	Calls []Call
 	// FollowUps are run in order, each after the writes before it have been replayed.
-	FollowUps []Operation
-	Lines     []Line
+	FollowUps  []Operation
+	LogEntries []LogEntry
 }
 
 // Write is one batch, which is appended atomically.
@@ -100,11 +100,11 @@ type Call struct {
 	// other, so a partition that cannot commit delays only its own.
 	BatchKey string
 	// Done receives either the response or an error.
-	Done func(resp kmsg.Response, err error, at Moment, fx *Effects)
+	Done func(resp kmsg.Response, err error, at EventTime, fx *Effects)
 }
 
-// Line is a log message.
-type Line = component.Line
+// LogEntry is a log message.
+type LogEntry = component.LogEntry
 
 // Reply adds a response.
 func (fx *Effects) Reply(caller wire.Caller, resp kmsg.Response) {
@@ -113,5 +113,5 @@ func (fx *Effects) Reply(caller wire.Caller, resp kmsg.Response) {
 
 // Log adds a log line.
 func (fx *Effects) Log(level slog.Level, text string, attrs ...slog.Attr) {
-	fx.Lines = append(fx.Lines, Line{Level: level, Text: text, Attrs: attrs})
+	fx.LogEntries = append(fx.LogEntries, LogEntry{Level: level, Text: text, Attrs: attrs})
 }

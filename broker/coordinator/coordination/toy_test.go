@@ -60,34 +60,36 @@ func (s *toyShard) Replay(e Entry) error {
 	return nil
 }
 
-func (s *toyShard) Start(_ metadata.Image, _ Moment, fx *Effects) { fx.Log(slog.LevelInfo, "started") }
+func (s *toyShard) Start(_ metadata.Image, _ EventTime, fx *Effects) {
+	fx.Log(slog.LevelInfo, "started")
+}
 
-func (s *toyShard) SetImage(metadata.Image, metadata.Delta, Moment, *Effects) {}
+func (s *toyShard) SetImage(metadata.Image, metadata.Delta, EventTime, *Effects) {}
 
 func (s *toyShard) NextWake() clock.Instant { return s.timers.Next() }
 
-func (s *toyShard) Wake(at Moment, fx *Effects) {
+func (s *toyShard) Wake(at EventTime, fx *Effects) {
 	op, _ := s.timers.PopDue(at.Now)
 	op(at, fx)
 }
 
-func (s *toyShard) Handle(caller wire.Caller, r *wire.Request, at Moment, fx *Effects) {
+func (s *toyShard) Handle(caller wire.Caller, r *wire.Request, at EventTime, fx *Effects) {
 	verb, key, _ := strings.Cut(r.Body.(*toyRequest).Groups[0], "/")
-	reply := func(_ Moment, fx *Effects) { fx.Reply(caller, toyReply(fmt.Sprint(key, "=", s.records[key]))) }
+	reply := func(_ EventTime, fx *Effects) { fx.Reply(caller, toyReply(fmt.Sprint(key, "=", s.records[key]))) }
 	switch verb {
 	case "get":
 		reply(at, fx)
 	case "sleep":
 		s.timers.Add(at.Now.Add(time.Second), reply)
 	case "call", "other-call":
-		fx.Calls = append(fx.Calls, Call{To: 2, Request: r.Body, Batcher: toyBatcher{}, BatchKey: verb, Done: func(resp kmsg.Response, err error, _ Moment, fx *Effects) {
+		fx.Calls = append(fx.Calls, Call{To: 2, Request: r.Body, Batcher: toyBatcher{}, BatchKey: verb, Done: func(resp kmsg.Response, err error, _ EventTime, fx *Effects) {
 			if err != nil {
 				resp = toyReply(err.Error())
 			}
 			fx.Reply(caller, resp)
 		}})
 	case "put", "txn", "marker":
-		w := Write{Records: []Record{{Key: []byte(key)}}, Committed: func(_ Moment, fx *Effects) { fx.Log(slog.LevelInfo, verb+" committed") }}
+		w := Write{Records: []Record{{Key: []byte(key)}}, Committed: func(_ EventTime, fx *Effects) { fx.Log(slog.LevelInfo, verb+" committed") }}
 		if verb != "put" {
 			w.Txn = &Txn{ProducerID: 7, ProducerEpoch: 3, Control: verb == "marker"}
 		}

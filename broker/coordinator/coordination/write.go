@@ -47,17 +47,17 @@ type heldReply struct {
 }
 
 // applyEffects carries out the effects of the operation that has just run on p's shard.
-func (rt *Runtime) applyEffects(p *partition, at Moment, out *Out) {
+func (rt *Runtime) applyEffects(p *partition, at EventTime, out *Output) {
 	rt.applyEffectsSince(p.logEnd, p, at, out)
 	rt.scheduleWake(p)
 }
 
 // applyEffectsSince does the work of applyEffects. One event may run several operations, through Effects.FollowUps.
 // end is the log end offset before the first of them, so the event has written if the log is longer now.
-func (rt *Runtime) applyEffectsSince(end record.Offset, p *partition, at Moment, out *Out) {
+func (rt *Runtime) applyEffectsSince(end record.Offset, p *partition, at EventTime, out *Output) {
 	fx := rt.effects
 	rt.effects = Effects{}
-	out.Lines = append(out.Lines, fx.Lines...)
+	out.LogEntries = append(out.LogEntries, fx.LogEntries...)
 	for _, w := range fx.Writes {
 		rt.write(p, w, at, out)
 	}
@@ -82,7 +82,7 @@ func (rt *Runtime) applyEffectsSince(end record.Offset, p *partition, at Moment,
 }
 
 // write replays the records of w on the shard, and appends them to the log as one batch.
-func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
+func (rt *Runtime) write(p *partition, w Write, at EventTime, out *Output) {
 	builder := record.NewBuilder()
 	for _, r := range w.Records {
 		p.replayNewRecord(r, w.Txn, at)
@@ -101,7 +101,7 @@ func (rt *Runtime) write(p *partition, w Write, at Moment, out *Out) {
 // AppendMarker replays a transaction marker on a partition's shard and appends it. It
 // calls done once: when the marker has committed, or with NOT_LEADER_OR_FOLLOWER if the
 // shard is not active or is unloaded first.
-func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(error), at Moment, out *Out) {
+func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(error), at EventTime, out *Output) {
 	p := rt.ledPartitions[index]
 	if p == nil || !p.active {
 		done(replica.ErrNotLeader)
@@ -119,7 +119,7 @@ func (rt *Runtime) AppendMarker(index int32, marker record.Batch, done func(erro
 }
 
 // replayNewRecord replays a record that is about to be appended, and advances p.logEnd past it.
-func (p *partition) replayNewRecord(r Record, txn *Txn, at Moment) {
+func (p *partition) replayNewRecord(r Record, txn *Txn, at EventTime) {
 	err := p.shard.Replay(Entry{Record: r, Offset: p.logEnd, Timestamp: at.Time(), Txn: txn})
 	assert.That(err == nil, "coordinator: shard cannot replay its own record")
 	p.logEnd++
@@ -127,7 +127,7 @@ func (p *partition) replayNewRecord(r Record, txn *Txn, at Moment) {
 
 // append starts an append, and returns its pendingWrite so that the caller can set a callback. The
 // held responses now wait for this append, whose commit proves the leadership that they lacked.
-func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pendingWrite {
+func (rt *Runtime) append(p *partition, b record.Batch, at EventTime, out *Output) *pendingWrite {
 	w := &pendingWrite{seq: rt.trackInFlight(p), deadline: at.Now.Add(rt.cfg.Timeout)}
 	for _, h := range p.heldReplies {
 		w.replies = append(w.replies, h.reply)
@@ -140,7 +140,7 @@ func (rt *Runtime) append(p *partition, b record.Batch, at Moment, out *Out) *pe
 
 // replyAfterWrites sends a response once the writes so far have committed. Writes complete in order, so it
 // waits for the newest. If that one has already timed out, the request fails at once.
-func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
+func (p *partition) replyAfterWrites(r wire.Reply, out *Output) {
 	if len(p.pendingWrites) == 0 {
 		p.reply(r, out)
 		return
@@ -154,7 +154,7 @@ func (p *partition) replyAfterWrites(r wire.Reply, out *Out) {
 }
 
 // AppendDone takes the result of an Append. After an error the batch may still commit.
-func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
+func (rt *Runtime) AppendDone(seq uint64, err error, at EventTime, out *Output) {
 	p := rt.takeInFlight(seq)
 	if p == nil {
 		return
@@ -189,7 +189,7 @@ func (rt *Runtime) AppendDone(seq uint64, err error, at Moment, out *Out) {
 }
 
 // SetLeaseEnd sets the end of the broker's lease and sends the responses that waited for it.
-func (rt *Runtime) SetLeaseEnd(until clock.Instant, at Moment, out *Out) {
+func (rt *Runtime) SetLeaseEnd(until clock.Instant, at EventTime, out *Output) {
 	rt.leaseEnd = until
 	for p := range rt.sortedPartitions {
 		// The lease covers every response that was produced before until. The bound below is inclusive.
@@ -199,7 +199,7 @@ func (rt *Runtime) SetLeaseEnd(until clock.Instant, at Moment, out *Out) {
 
 // LeadershipConfirmed reports that this node was the leader of a partition at some time after asOf. That releases
 // the held responses that were produced up to asOf.
-func (rt *Runtime) LeadershipConfirmed(index int32, asOf clock.Instant, out *Out) {
+func (rt *Runtime) LeadershipConfirmed(index int32, asOf clock.Instant, out *Output) {
 	p := rt.ledPartitions[index]
 	if p == nil {
 		return
@@ -225,7 +225,7 @@ func (p *partition) nextTimeout() clock.Instant {
 // expireResponses fails the responses that have waited too long: with COORDINATOR_NOT_AVAILABLE if they waited for
 // a write, and with NOT_COORDINATOR if they waited for proof of leadership. A write that has timed out
 // stays pending, since it may still commit.
-func (p *partition) expireResponses(now clock.Instant, out *Out) {
+func (p *partition) expireResponses(now clock.Instant, out *Output) {
 	for _, w := range p.pendingWrites {
 		if w.deadline <= now && !w.timedOut {
 			assert.Reached("coordinator: append timed out")

@@ -25,7 +25,7 @@ const Node metadata.NodeID = 1
 // complete.
 type Host struct {
 	Runtime *coordination.Runtime
-	At      coordination.Moment
+	At      coordination.EventTime
 	// Log has all records, including those of Appends.
 	Log []codec.Entry
 	// Appends has the uncommitted appends, and Calls the coordinator's requests to brokers that have no response yet.
@@ -36,7 +36,7 @@ type Host struct {
 	// called during each load.
 	Removes func() bool
 
-	out       coordination.Out
+	out       coordination.Output
 	committed int // records of Log
 	waiting   map[uint64]func(kmsg.Response)
 	lastSeq   uint64
@@ -44,7 +44,7 @@ type Host struct {
 
 // New returns a host that leads no partition, and whose lease never ends.
 func New(def coordination.Definition) *Host {
-	h := &Host{At: coordination.Moment{Wall: 1_000_000}, waiting: map[uint64]func(kmsg.Response){}}
+	h := &Host{At: coordination.EventTime{Wall: 1_000_000}, waiting: map[uint64]func(kmsg.Response){}}
 	h.Runtime = coordination.New(def, coordination.Config{Timeout: 5 * time.Second, RetryDelay: time.Second}, Node)
 	h.Runtime.SetLeaseEnd(clock.Never, h.At, &h.out)
 	return h
@@ -135,7 +135,7 @@ func (h *Host) Compacted() []codec.Entry {
 func (h *Host) drain() {
 	for !h.out.Empty() {
 		out, end := h.out, record.Offset(len(h.Log))
-		h.out = coordination.Out{}
+		h.out = coordination.Output{}
 		for _, r := range out.Reads {
 			wholeLog := coordination.ReadResult{Committed: end, End: end, Region: storage.Region{Len: int64(end)}}
 			h.Runtime.ReadDone(r.Seq, wholeLog, nil, h.At, &h.out)

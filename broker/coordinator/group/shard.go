@@ -28,17 +28,17 @@ type (
 	Record = shard.Record
 	// TxnRecords are offset commits that form one transactional batch.
 	TxnRecords = shard.TxnRecords
-	// Line is a log message.
-	Line = shard.Line
-	// Moment is the time of an event.
-	Moment = shard.Moment
+	// LogEntry is a log message.
+	LogEntry = shard.LogEntry
+	// EventTime is the time of an event.
+	EventTime = shard.EventTime
 	// OffsetStats counts a shard's committed offsets.
 	OffsetStats = offsets.OffsetStats
 )
 
-// Out collects the effects of a call: Records, Transactional batches, Replies and Lines. The caller must not send a
-// reply until every record produced before it, in this Out or an earlier one, has committed.
-type Out shard.Out
+// Output collects the effects of a call: Records, Transactional batches, Replies and Lines. The caller must not send a
+// reply until every record produced before it, in this Output or an earlier one, has committed.
+type Output shard.Output
 
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config { return shard.DefaultConfig() }
@@ -95,17 +95,17 @@ func (s *Shard) ReplayTransactional(producerID record.ProducerID, control bool, 
 
 // Loaded must be called once the log has been replayed, before Handle and Wake. It starts the
 // members' sessions and the periodic checks.
-func (s *Shard) Loaded(at Moment, out *Out) { s.core.Start(at, (*shard.Out)(out)) }
+func (s *Shard) Loaded(at EventTime, out *Output) { s.core.Start(at, (*shard.Output)(out)) }
 
 // Handle serves a request for groups of this shard.
-func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
-	s.core.Handle(c, r, at, (*shard.Out)(out))
+func (s *Shard) Handle(c wire.Caller, r *wire.Request, at EventTime, out *Output) {
+	s.core.Handle(c, r, at, (*shard.Output)(out))
 }
 
 // SetImage reports a change of the cluster's metadata, such as created or deleted topics and
 // added partitions.
-func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
-	s.core.SetImage(image, delta, at, (*shard.Out)(out))
+func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at EventTime, out *Output) {
+	s.core.SetImage(image, delta, at, (*shard.Output)(out))
 }
 
 // NextWake returns when Wake is due, or clock.Never.
@@ -113,7 +113,7 @@ func (s *Shard) NextWake() clock.Instant { return s.core.NextWake() }
 
 // Wake runs the timers that are due. It stops once their records fill half a batch, and leaves
 // the remaining timers to the next call.
-func (s *Shard) Wake(at Moment, out *Out) { s.core.Wake(at, (*shard.Out)(out)) }
+func (s *Shard) Wake(at EventTime, out *Output) { s.core.Wake(at, (*shard.Output)(out)) }
 
 // List appends the shard's groups to resp, sorted by id. It includes only groups of the given
 // states and types; an empty filter matches all. An id that has only committed offsets (a simple group) is listed as

@@ -37,12 +37,12 @@ type Coordinator struct {
 	*coordination.Runtime
 	node  *wiring.Node
 	route api.Route
-	out   coordination.Out
+	out   coordination.Output
 }
 
 // Handle passes a request to its shard.
 func (c *Coordinator) Handle(r wiring.Request) {
-	c.HandleRequest(r.Caller, r.Request, c.node.Moment(), &c.out)
+	c.HandleRequest(r.Caller, r.Request, c.node.EventTime(), &c.out)
 }
 
 // Send sends a call that belongs to no shard.
@@ -106,13 +106,13 @@ func (s *Set) byTopic(topic string) *Coordinator {
 
 func (s *Set) apply(d metadata.Delta) {
 	for _, c := range s.list {
-		c.SetImage(s.node.Image(), d, s.node.Moment(), &c.out)
+		c.SetImage(s.node.Image(), d, s.node.EventTime(), &c.out)
 	}
 }
 
 func (s *Set) setLease(until clock.Instant) {
 	for _, c := range s.list {
-		c.SetLeaseEnd(until, s.node.Moment(), &c.out)
+		c.SetLeaseEnd(until, s.node.EventTime(), &c.out)
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *Set) nextWake() clock.Instant {
 
 func (s *Set) wake(clock.Instant) {
 	for _, c := range s.list {
-		c.Wake(s.node.Moment(), &c.out)
+		c.Wake(s.node.EventTime(), &c.out)
 	}
 }
 
@@ -139,10 +139,10 @@ func (s *Set) flush() (busy bool) {
 		c := s.list[i] // escapes to the heap, so it is declared only if there is output
 		s.flushAppends(c)
 		out := c.out
-		c.out = coordination.Out{}
+		c.out = coordination.Output{}
 		busy = true
-		n.Out.Replies = append(n.Out.Replies, out.Replies...)
-		n.Out.Lines = append(n.Out.Lines, out.Lines...)
+		n.Output.Replies = append(n.Output.Replies, out.Replies...)
+		n.Output.LogEntries = append(n.Output.LogEntries, out.LogEntries...)
 		for _, l := range out.Loads {
 			l.Ticket = job.Ticket(s.encodeID(i, uint64(l.Ticket)))
 			n.Submit(l)
@@ -156,14 +156,14 @@ func (s *Set) flush() (busy bool) {
 				From:      r.From,
 				MaxBytes:  int64(r.MaxBytes),
 			}
-			n.Table.ReadLocal(read, n.Moment(), n.Out)
+			n.Table.ReadLocal(read, n.EventTime(), n.Output)
 		}
 		for _, index := range out.ConfirmLeadership {
-			n.Table.Confirm(c.Topic(), index, n.Moment(), n.Out)
+			n.Table.Confirm(c.Topic(), index, n.EventTime(), n.Output)
 		}
 		for _, call := range out.Calls {
 			if call.To == coordination.ActiveController {
-				n.CallController(call.Request, func(resp kmsg.Response) { c.CallDone(call.Seq, resp, nil, n.Moment(), &c.out) })
+				n.CallController(call.Request, func(resp kmsg.Response) { c.CallDone(call.Seq, resp, nil, n.EventTime(), &c.out) })
 			} else {
 				n.Call(call.To, s.encodeID(i, call.Seq), wire.Request{Body: call.Request})
 			}
@@ -176,7 +176,7 @@ func (s *Set) flush() (busy bool) {
 func (s *Set) flushAppends(c *Coordinator) {
 	for _, a := range c.out.Appends {
 		seq := a.Seq
-		s.append(c.Topic(), a.Index, a.Batch, func(err error) { c.AppendDone(seq, err, s.node.Moment(), &c.out) })
+		s.append(c.Topic(), a.Index, a.Batch, func(err error) { c.AppendDone(seq, err, s.node.EventTime(), &c.out) })
 	}
 	c.out.Appends = nil
 }
@@ -186,7 +186,7 @@ func (s *Set) append(topic string, index int32, b record.Batch, done func(error)
 	n := s.node
 	s.lastAppendID++
 	s.appends[s.lastAppendID] = done
-	n.Table.AppendLocal(partition.LocalAppend{ID: s.lastAppendID, Topic: topic, Partition: index, Batch: b}, n.Moment(), n.Out)
+	n.Table.AppendLocal(partition.LocalAppend{ID: s.lastAppendID, Topic: topic, Partition: index, Batch: b}, n.EventTime(), n.Output)
 }
 
 // AppendMarker appends a marker to a partition, and calls done with the outcome.
@@ -202,7 +202,7 @@ func (s *Set) AppendMarker(topic string, index int32, marker record.Batch, done 
 			return
 		}
 		if !duplicate {
-			c.AppendMarker(index, marker, done, s.node.Moment(), &c.out)
+			c.AppendMarker(index, marker, done, s.node.EventTime(), &c.out)
 			s.flushAppends(c)
 			return
 		}
@@ -212,7 +212,7 @@ func (s *Set) AppendMarker(topic string, index int32, marker record.Batch, done 
 
 // DeliverResults passes the partition table's results (reads, appends, leadership confirmations and
 // unavailable partitions) to the coordinators, and reports whether there were any.
-func (s *Set) DeliverResults(out *partition.Out) bool {
+func (s *Set) DeliverResults(out *partition.Output) bool {
 	if len(out.Reads)+len(out.Appended)+len(out.Confirmed)+len(out.Unavailable) == 0 {
 		return false
 	}
@@ -222,7 +222,7 @@ func (s *Set) DeliverResults(out *partition.Out) bool {
 	out.Confirmed, out.Unavailable = nil, nil
 	for _, u := range unavailable {
 		if c := s.byTopic(u.Topic); c != nil {
-			c.PartitionOffline(u.Partition, s.node.Moment(), &c.out)
+			c.PartitionOffline(u.Partition, s.node.EventTime(), &c.out)
 		}
 	}
 	for _, confirmation := range confirmed {
@@ -234,7 +234,7 @@ func (s *Set) DeliverResults(out *partition.Out) bool {
 	for _, r := range reads {
 		c, seq := s.decodeID(r.ID)
 		res := coordination.ReadResult{Start: r.Start, Committed: r.HighWatermark, End: r.End, Region: r.Region, Compaction: r.Compaction}
-		c.ReadDone(seq, res, r.Err, s.node.Moment(), &c.out)
+		c.ReadDone(seq, res, r.Err, s.node.EventTime(), &c.out)
 	}
 	for _, a := range appended {
 		done := s.appends[a.ID]
@@ -249,13 +249,13 @@ func (s *Set) DeliverResults(out *partition.Out) bool {
 func (s *Set) LoadDone(res job.Result) {
 	var regionErr *storage.RegionError
 	if n := s.node; errors.As(res.Err, &regionErr) {
-		n.Table.ReadFailed(regionErr.Region.Log, regionErr, n.Moment(), n.Out)
+		n.Table.ReadFailed(regionErr.Region.Log, regionErr, n.EventTime(), n.Output)
 	}
 	c, seq := s.decodeID(uint64(res.Job.(job.Load).Ticket))
-	c.LoadDone(seq, res, s.node.Moment(), &c.out)
+	c.LoadDone(seq, res, s.node.EventTime(), &c.out)
 }
 
 func (s *Set) handleResponse(r wiring.Response) {
 	c, seq := s.decodeID(r.Seq)
-	c.CallDone(seq, r.Message(), r.Err, s.node.Moment(), &c.out)
+	c.CallDone(seq, r.Message(), r.Err, s.node.EventTime(), &c.out)
 }

@@ -46,7 +46,7 @@ func (s *shard) hasPendingDeadLetters(k Key, state *State) bool {
 
 // remindLeaders sends the next slice of the reminders. A reminder is a ShareAcknowledge without acknowledgements. It
 // makes a new leader load a share partition with pending dead letters, even if no consumer fetches it.
-func (s *shard) remindLeaders(at moment, fx *effects) {
+func (s *shard) remindLeaders(at eventTime, fx *effects) {
 	pending := s.reminders.Running()
 	ended := s.reminders.Advance(&s.store.archiving, at.Budget, func(encoded string) bool {
 		pending = true
@@ -57,7 +57,7 @@ func (s *shard) remindLeaders(at moment, fx *effects) {
 		}
 		req := &kmsg.ShareAcknowledgeRequest{Version: peerVersion(kmsg.ShareAcknowledge), GroupID: &k.Group}
 		req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: k.TopicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: k.Partition}}}}
-		fx.Calls = append(fx.Calls, coordination.Call{To: p.Leader, Request: req, Done: func(kmsg.Response, error, moment, *effects) {}})
+		fx.Calls = append(fx.Calls, coordination.Call{To: p.Leader, Request: req, Done: func(kmsg.Response, error, eventTime, *effects) {}})
 		return true
 	})
 	switch {

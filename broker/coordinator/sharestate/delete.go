@@ -33,7 +33,7 @@ func init() {
 	})
 }
 
-func (s *shard) delete(req *deleteRequest, k Key, _ *deletePartition, _ moment) (kmsg.Response, error) {
+func (s *shard) delete(req *deleteRequest, k Key, _ *deletePartition, _ eventTime) (kmsg.Response, error) {
 	state, err := s.lookup(k)
 	if err != nil {
 		return nil, err

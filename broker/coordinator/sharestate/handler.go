@@ -19,7 +19,7 @@ import (
 // error, the request gets the API's error response.
 type handler struct {
 	route coordination.Route
-	serve func(*shard, kmsg.Request, moment) (kmsg.Response, error)
+	serve func(*shard, kmsg.Request, eventTime) (kmsg.Response, error)
 }
 
 // handlers is filled by the file of each API.
@@ -48,7 +48,7 @@ type requestPointer[Req any] interface {
 // register adds an API. serve handles one partition's entry of a request. merge appends the response for one partition
 // to that of the whole request.
 func register[Req, T, P any, ReqPtr requestPointer[Req], Resp kmsg.Response](
-	serve func(*shard, ReqPtr, Key, *P, moment) (kmsg.Response, error),
+	serve func(*shard, ReqPtr, Key, *P, eventTime) (kmsg.Response, error),
 	layout requestLayout[Req, T, P],
 	merge func(whole, part Resp),
 ) {
@@ -65,7 +65,7 @@ func register[Req, T, P any, ReqPtr requestPointer[Req], Resp kmsg.Response](
 		},
 		Merge: merge,
 	}
-	servePartition := func(s *shard, body kmsg.Request, at moment) (kmsg.Response, error) {
+	servePartition := func(s *shard, body kmsg.Request, at eventTime) (kmsg.Response, error) {
 		req := body.(ReqPtr)
 		k, entry, _ := layout.onlyPartition(req) // route.Key has succeeded
 		return serve(s, req, k, entry, at)

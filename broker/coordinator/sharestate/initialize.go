@@ -50,7 +50,7 @@ func init() {
 
 // initialize handles p, the request's entry for the share partition k. It only stages the new state: the shard
 // appends its staged changes together, and the response waits for that.
-func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition, at moment) (kmsg.Response, error) {
+func (s *shard) initialize(req *initializeRequest, k Key, p *initializePartition, at eventTime) (kmsg.Response, error) {
 	if p.StartOffset < unset || p.StateEpoch < unset {
 		return nil, fmt.Errorf("%w: start offset %d and state epoch %d", metadata.ErrInvalidRequest, p.StartOffset, p.StateEpoch)
 	}

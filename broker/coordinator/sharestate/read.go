@@ -33,7 +33,7 @@ func init() {
 	})
 }
 
-func (s *shard) read(req *readRequest, k Key, p *readPartition, _ moment) (kmsg.Response, error) {
+func (s *shard) read(req *readRequest, k Key, p *readPartition, _ eventTime) (kmsg.Response, error) {
 	epoch := record.LeaderEpoch(p.LeaderEpoch)
 	state, err := s.lookupForLeader(k, epoch)
 	if err != nil {

@@ -32,7 +32,7 @@ func init() {
 	})
 }
 
-func (s *shard) readSummary(req *summaryRequest, k Key, _ *summaryPartition, _ moment) (kmsg.Response, error) {
+func (s *shard) readSummary(req *summaryRequest, k Key, _ *summaryPartition, _ eventTime) (kmsg.Response, error) {
 	state, err := s.lookup(k)
 	if err != nil {
 		return nil, err

@@ -16,8 +16,8 @@ import (
 )
 
 type (
-	moment  = coordination.Moment
-	effects = coordination.Effects
+	eventTime = coordination.EventTime
+	effects   = coordination.Effects
 )
 
 const (
@@ -69,14 +69,14 @@ func (s *shard) Replay(e coordination.Entry) error {
 }
 
 // Start implements coordination.Shard.
-func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
+func (s *shard) Start(image metadata.Image, at eventTime, fx *effects) {
 	s.image = image
 	s.removeDeletedTopics(at, fx)
 	s.remindLeaders(at, fx)
 }
 
 // SetImage implements coordination.Shard.
-func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at moment, fx *effects) {
+func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at eventTime, fx *effects) {
 	s.image = image
 	if len(d.Deleted) == 0 {
 		return
@@ -90,7 +90,7 @@ func (s *shard) SetImage(image metadata.Image, d metadata.Delta, at moment, fx *
 
 // removeDeletedTopics deletes the next slice of the share partitions of the topics that the image lists as deleted. It
 // is not enough that the image lacks a topic, because the image may be stale.
-func (s *shard) removeDeletedTopics(at moment, fx *effects) {
+func (s *shard) removeDeletedTopics(at eventTime, fx *effects) {
 	found := false
 	Visit(&s.store, &s.orphans, at.Budget, func(k Key) bool {
 		if !s.image.Deleted(k.TopicID) {
@@ -114,7 +114,7 @@ func (s *shard) removeDeletedTopics(at moment, fx *effects) {
 }
 
 // Handle implements coordination.Shard.
-func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at eventTime, fx *effects) {
 	resp, err := handlerOf(r.Body).serve(s, r.Body, at)
 	if err != nil {
 		resp = wire.ErrorResponse(r.Body, err)
@@ -136,7 +136,7 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effec
 func (s *shard) NextWake() clock.Instant { return min(s.flushAt, s.orphansAt, s.remindAt) }
 
 // Wake implements coordination.Shard.
-func (s *shard) Wake(at moment, fx *effects) {
+func (s *shard) Wake(at eventTime, fx *effects) {
 	switch {
 	case at.Now >= s.flushAt:
 		s.flush(at, fx)
@@ -189,7 +189,7 @@ func (s *shard) stage(k Key, state *State) {
 }
 
 // flush appends the staged changes, and passes the waiting responses to the runtime.
-func (s *shard) flush(at moment, fx *effects) {
+func (s *shard) flush(at eventTime, fx *effects) {
 	if len(s.staged) > 0 {
 		w := coordination.Write{Committed: s.appendCommitted}
 		for _, k := range slices.SortedFunc(maps.Keys(s.staged), compareKeys) { //pawl:total-order the keys of a map are distinct
@@ -213,7 +213,7 @@ func (s *shard) flush(at moment, fx *effects) {
 	s.staged, s.stagedBytes, s.replies, s.flushAt = nil, 0, nil, clock.Never
 }
 
-func (s *shard) appendCommitted(at moment, fx *effects) {
+func (s *shard) appendCommitted(at eventTime, fx *effects) {
 	s.appending--
 	if s.cfg.Linger < 0 {
 		s.flush(at, fx)

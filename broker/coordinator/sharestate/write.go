@@ -48,7 +48,7 @@ func init() {
 const maxBatches = 1 << 15
 
 // write handles one partition's entry of a request, and stages the new state to be appended to the shard's log.
-func (s *shard) write(req *writeRequest, k Key, p *writePartition, _ moment) (kmsg.Response, error) {
+func (s *shard) write(req *writeRequest, k Key, p *writePartition, _ eventTime) (kmsg.Response, error) {
 	old, err := s.lookupForLeader(k, record.LeaderEpoch(p.LeaderEpoch))
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ func init() {
 }
 
 // addOffsetsToTxn adds the group's partition of __consumer_offsets to the transaction.
-func (s *shard) addOffsetsToTxn(_ *wire.Request, req *kmsg.AddOffsetsToTxnRequest, at moment, fx *effects) (*kmsg.AddOffsetsToTxnResponse, error) {
+func (s *shard) addOffsetsToTxn(_ *wire.Request, req *kmsg.AddOffsetsToTxnRequest, at eventTime, fx *effects) (*kmsg.AddOffsetsToTxnResponse, error) {
 	p, ok := partitionOfKey(s.image, metadata.ConsumerOffsets, req.Group)
 	if !ok {
 		return nil, wire.ErrCoordinatorNotAvailable // the client's FindCoordinator creates the topic

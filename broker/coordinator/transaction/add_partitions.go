@@ -67,7 +67,7 @@ func rejectUnknownPartitions(req *addRequest, image metadata.Image) (*addRespons
 
 // addPartitionsToTxn serves AddPartitionsToTxn. It adds all partitions to the transaction or none. With
 // VerifyOnly it only reports, for each partition, whether it is in the transaction.
-func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, fx *effects) (*addResponse, error) {
+func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at eventTime, fx *effects) (*addResponse, error) {
 	if resp, rejected := rejectUnknownPartitions(req, s.image); rejected {
 		return resp, nil
 	}
@@ -102,7 +102,7 @@ func (s *shard) addPartitionsToTxn(_ *wire.Request, req *addRequest, at moment, 
 // verifyPartitions adds to failed the partitions that are not in the producer's ongoing transaction. It returns an
 // error if the transactional id is unknown, or owner is not its current producer. A transaction whose
 // markers are still being written counts as ended.
-func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partition, failed map[Partition]error, at moment, fx *effects) error {
+func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partition, failed map[Partition]error, at eventTime, fx *effects) error {
 	st, err := s.stateAfterMarkers(id)
 	if err := cmp.Or(err, st.checkOwner(owner)); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (s *shard) verifyPartitions(id string, owner Producer, partitions []Partiti
 // addPartitions adds partitions to the producer's transaction, and begins one if there is none. It writes no record
 // if the transaction already has all of them. It fails like verifyPartitions, and also, with a retriable
 // error, while the markers of the previous transaction are still being written.
-func (s *shard) addPartitions(id string, owner Producer, partitions []Partition, version int16, at moment, fx *effects) error {
+func (s *shard) addPartitions(id string, owner Producer, partitions []Partition, version int16, at eventTime, fx *effects) error {
 	st, err := s.stateAfterMarkers(id)
 	if err := cmp.Or(err, st.checkOwner(owner), s.checkNotRestored(id, owner), s.checkNoPendingMarkers(id)); err != nil {
 		return err

@@ -63,7 +63,7 @@ type completion struct {
 // prepare writes the Prepare record, and creates the completion that starts when the record has committed.
 // outcome is prepareCommit or prepareAbort. In transaction version 2, prepare also bumps the producer epoch.
 // It returns the producer that owns the transactional id after the completion.
-func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at moment, fx *effects) (Producer, error) {
+func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, version int16, at eventTime, fx *effects) (Producer, error) {
 	if version >= ProtocolV2 {
 		next, err := s.nextProducer(st.current)
 		if err != nil {
@@ -91,7 +91,7 @@ func (s *shard) prepare(id string, st state, outcome kmsg.TransactionState, vers
 
 // newCompletion creates the completion of a transactional id and adds it to s.completions. It sends nothing
 // until start is called.
-func (s *shard) newCompletion(id string, at moment) *completion {
+func (s *shard) newCompletion(id string, at eventTime) *completion {
 	c := &completion{
 		shard: s, id: strings.Clone(id), backoff: minMarkerBackoff,
 		retryAt: clock.Never, warnAt: at.Now.Add(markerWarnAfter), waitUntil: at.Now.Add(maxMarkerWait),
@@ -101,7 +101,7 @@ func (s *shard) newCompletion(id string, at moment) *completion {
 }
 
 // start runs when the Prepare record has committed.
-func (c *completion) start(at moment, fx *effects) {
+func (c *completion) start(at eventTime, fx *effects) {
 	c.pendingMarkers = map[markerTarget]metadata.NodeID{}
 	c.targets = c.shard.entries[c.id].markerTargets(c.shard.image)
 	for _, p := range c.targets {
@@ -113,7 +113,7 @@ func (c *completion) start(at moment, fx *effects) {
 // sendMarkers sends every unwritten marker to its partition's current leader, with one call per leader, unless the
 // marker is already in flight to that broker. A partition without a leader waits for the next metadata
 // image, which calls sendMarkers again.
-func (c *completion) sendMarkers(at moment, fx *effects) {
+func (c *completion) sendMarkers(at eventTime, fx *effects) {
 	s := c.shard
 	e := s.entries[c.id]
 	byLeader := map[metadata.NodeID][]markerTarget{}
@@ -140,7 +140,7 @@ func (c *completion) sendMarkers(at moment, fx *effects) {
 		sorted := sortedSet(slices.Clone(partitions))
 		fx.Calls = append(fx.Calls, coordination.Call{
 			To: leader, Request: s.markerRequest(e, sorted), Batcher: markerBatcher{}, BatchKey: batchKey(sorted...),
-			Done: func(resp kmsg.Response, err error, at moment, fx *effects) {
+			Done: func(resp kmsg.Response, err error, at eventTime, fx *effects) {
 				c.handleResults(leader, byLeader[leader], partitions, markerResults(resp, err), at, fx)
 			},
 		})
@@ -151,7 +151,7 @@ func (c *completion) sendMarkers(at moment, fx *effects) {
 // handleResults takes the results of one call of sendMarkers to a broker. It retries even a failure that says that
 // this coordinator is fenced. Those retries end when the runtime learns of the new coordinator and unloads
 // the shard.
-func (c *completion) handleResults(broker metadata.NodeID, targets []markerTarget, sentAs []Partition, results partitionResults, at moment, fx *effects) {
+func (c *completion) handleResults(broker metadata.NodeID, targets []markerTarget, sentAs []Partition, results partitionResults, at eventTime, fx *effects) {
 	if c.shard.completions[c.id] != c {
 		return // the completion has finished, through a call to a newer leader
 	}
@@ -170,7 +170,7 @@ func (c *completion) handleResults(broker metadata.NodeID, targets []markerTarge
 }
 
 // retryLater marks p's marker as not in flight, and makes the shard wake when the backoff has passed.
-func (c *completion) retryLater(p markerTarget, err error, at moment, fx *effects) {
+func (c *completion) retryLater(p markerTarget, err error, at eventTime, fx *effects) {
 	assert.Reached("transaction: marker retried")
 	c.shard.Stats.MarkerRetries++
 	c.pendingMarkers[p] = metadata.NoNode
@@ -185,7 +185,7 @@ func (c *completion) retryLater(p markerTarget, err error, at moment, fx *effect
 
 // wake sends the failed markers again if their backoff has passed, and releases the waiting requests if
 // their wait is over. It then makes the shard scan its completions again by this one's next deadline.
-func (c *completion) wake(at moment, fx *effects) {
+func (c *completion) wake(at eventTime, fx *effects) {
 	if at.Now >= c.retryAt {
 		c.retryAt = clock.Never
 		c.backoff = min(2*c.backoff, maxMarkerBackoff)
@@ -202,7 +202,7 @@ func (c *completion) wake(at moment, fx *effects) {
 
 // finishIfWritten writes the Complete record once every partition has its marker. It resumes the waiting
 // requests before that record commits, so that their records share its sync.
-func (c *completion) finishIfWritten(at moment, fx *effects) {
+func (c *completion) finishIfWritten(at eventTime, fx *effects) {
 	if len(c.pendingMarkers) > 0 {
 		return
 	}
@@ -216,7 +216,7 @@ func (c *completion) finishIfWritten(at moment, fx *effects) {
 	if len(s.completions) == 0 {
 		s.nextCompletionScan = clock.Never
 	}
-	onCommit := func(moment, *effects) { *counter++ }
+	onCommit := func(eventTime, *effects) { *counter++ }
 	writeState(c.id, st, onCommit, at, fx)
 	c.resumeWaiting(fx)
 }

@@ -31,7 +31,7 @@ func init() {
 type Description = kmsg.DescribeTransactionsResponseTransactionState
 
 // describeTransactions handles DescribeTransactions. The runtime has split the request, so req names a single id.
-func (s *shard) describeTransactions(_ *wire.Request, req *describeRequest, _ moment, _ *effects) (*describeResponse, error) {
+func (s *shard) describeTransactions(_ *wire.Request, req *describeRequest, _ eventTime, _ *effects) (*describeResponse, error) {
 	id := req.TransactionalIDs[0]
 	if s.entries[id] == nil {
 		return nil, wire.ErrTransactionalIDNotFound

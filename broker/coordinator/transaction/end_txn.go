@@ -18,7 +18,7 @@ func init() {
 
 // endTxn serves EndTxn, which commits or aborts. The response waits for the Prepare record, not for the
 // markers. From version 5 on it carries the producer id and epoch for the next transaction.
-func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *effects) (*kmsg.EndTxnResponse, error) {
+func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at eventTime, fx *effects) (*kmsg.EndTxnResponse, error) {
 	txnVersion := int16(protocolClassic)
 	if req.Version >= 5 { // KIP-890
 		txnVersion = ProtocolV2
@@ -32,7 +32,7 @@ func (s *shard) endTxn(_ *wire.Request, req *kmsg.EndTxnRequest, at moment, fx *
 
 // endTransaction ends the transaction of owner, and returns the producer that owns the id afterwards. A retry for a
 // transaction that has ended succeeds if it asks for the same outcome.
-func (s *shard) endTransaction(id string, owner Producer, commit bool, version int16, at moment, fx *effects) (Producer, error) {
+func (s *shard) endTransaction(id string, owner Producer, commit bool, version int16, at eventTime, fx *effects) (Producer, error) {
 	// A transaction whose markers are still being written already counts as complete.
 	st, err := s.stateAfterMarkers(id)
 	if err != nil {

@@ -37,7 +37,7 @@ const (
 
 // setDeadline starts the timeout of an ongoing transaction, on the monotonic clock, and schedules a scan for
 // it.
-func (s *shard) setDeadline(id string, st state, at moment) {
+func (s *shard) setDeadline(id string, st state, at eventTime) {
 	remainingMillis := int64(st.timeoutMillis)
 	// A transaction that was loaded from the log has used up part of its timeout. Only the wall clock can
 	// tell how much, so if that cannot be trusted, the transaction gets its whole timeout again.
@@ -63,7 +63,7 @@ func (s *shard) nextTimeoutScan() clock.Instant {
 //
 // It aborts as in transaction version 2 even if the producer uses the classic protocol, because the epoch
 // bump fences that producer's late requests.
-func (s *shard) abortTimedOut(at moment, fx *effects) {
+func (s *shard) abortTimedOut(at eventTime, fx *effects) {
 	if !s.timeoutScan.Running() {
 		s.earliestTimeoutScan, s.firstDeadline = at.Now.Add(s.Config.TimeoutCheckInterval), clock.Never
 		if len(s.deadlines) == 0 {
@@ -106,7 +106,7 @@ type idExpiry struct {
 
 // expireIDs writes tombstones for the next slice of the transactional ids that have no transaction in progress, and were
 // last updated at least Config.IDExpiration ago. It is postponed while the wall clock cannot be trusted.
-func (s *shard) expireIDs(at moment, fx *effects) {
+func (s *shard) expireIDs(at eventTime, fx *effects) {
 	if at.WallUnverified && len(s.entries) > 0 {
 		s.nextExpiryScan = at.Now.Add(checkRetryDelay)
 		return
@@ -144,7 +144,7 @@ func (s *shard) expireIDs(at moment, fx *effects) {
 	s.nextExpiryScan = at.Now.Add(s.Config.ExpiryCheckInterval)
 	if check.count > 0 {
 		fx.Log(slog.LevelInfo, "transactional ids expired", slog.Int("count", check.count), slog.String("transactional_id", check.firstID))
-		fx.FollowUps = append(fx.FollowUps, func(moment, *effects) { s.entries = component.ShrinkMap(s.entries, &s.peakEntries) })
+		fx.FollowUps = append(fx.FollowUps, func(eventTime, *effects) { s.entries = component.ShrinkMap(s.entries, &s.peakEntries) })
 	}
 	*check = idExpiry{}
 }

@@ -19,15 +19,15 @@ import (
 )
 
 type (
-	moment  = coordination.Moment
-	effects = coordination.Effects
+	eventTime = coordination.EventTime
+	effects   = coordination.Effects
 )
 
 // handler is the implementation of one API. If serve returns an error, the request gets
 // the API's error response.
 type handler struct {
 	route coordination.Route
-	serve func(*shard, *wire.Request, moment, *effects) (kmsg.Response, error)
+	serve func(*shard, *wire.Request, eventTime, *effects) (kmsg.Response, error)
 }
 
 // handlers is filled by the file of each API.
@@ -35,13 +35,13 @@ var handlers api.Registry[handler]
 
 // register adds an API. serve handles a request on the shard that route selects.
 func register[Req kmsg.Request, Resp kmsg.Response](
-	serve func(*shard, *wire.Request, Req, moment, *effects) (Resp, error),
+	serve func(*shard, *wire.Request, Req, eventTime, *effects) (Resp, error),
 	route coordination.Routing[Req, Resp],
 ) {
 	//pawl:allow global only init functions register handlers
 	handlers.Register(api.KeyOf[Req](), handler{
 		route: &route,
-		serve: func(s *shard, r *wire.Request, at moment, fx *effects) (kmsg.Response, error) {
+		serve: func(s *shard, r *wire.Request, at eventTime, fx *effects) (kmsg.Response, error) {
 			return serve(s, r, r.Body.(Req), at, fx)
 		},
 	})
@@ -63,12 +63,12 @@ func (markersPendingError) Unwrap() error { return wire.ErrConcurrentTransaction
 // Handle implements coordination.Shard. A request that fails with a markersPendingError is not answered at once. It
 // is queued on the completion that is writing the markers, and handled again when they are written or the
 // completion's waitUntil has passed. In the second case it gets CONCURRENT_TRANSACTIONS.
-func (s *shard) Handle(caller wire.Caller, r *wire.Request, at moment, fx *effects) {
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at eventTime, fx *effects) {
 	resp, err := handlerOf(r.Body).serve(s, r, at, fx)
 	if pending, ok := errors.AsType[markersPendingError](err); ok && at.Now < pending.waitUntil {
 		assert.Reached("transaction: request waits for markers")
 		retry := *r
-		pending.waiting = append(pending.waiting, func(at moment, fx *effects) { s.Handle(caller, &retry, at, fx) })
+		pending.waiting = append(pending.waiting, func(at eventTime, fx *effects) { s.Handle(caller, &retry, at, fx) })
 		// Make the shard wake at the end of the wait.
 		s.nextCompletionScan = min(s.nextCompletionScan, pending.waitUntil)
 		return

@@ -23,9 +23,9 @@ type harness struct {
 	t           interface{ Fatalf(string, ...any) }
 	coordinator *Coordinator
 	rt          *coordination.Runtime
-	out         coordination.Out
+	out         coordination.Output
 	image       metadata.Image
-	at          moment
+	at          eventTime
 	epoch       int32
 	unclean     int32 // the epoch of the last unclean election
 	uncompacted bool  // a load reads every record
@@ -34,7 +34,7 @@ type harness struct {
 	committed int                     // records of log
 	appends   []coordination.Append   // uncommitted
 	calls     []coordination.PeerCall // unanswered
-	lines     []coordination.Line
+	lines     []coordination.LogEntry
 	waiting   map[uint64]func(kmsg.Response)
 	lastSeq   uint64
 
@@ -45,7 +45,7 @@ type harness struct {
 var stateTopic, offsetsTopic, dataTopic = metadata.TopicID{1}, metadata.TopicID{2}, metadata.TopicID{3}
 
 func newHarness(t interface{ Fatalf(string, ...any) }) *harness {
-	h := &harness{t: t, waiting: map[uint64]func(kmsg.Response){}, at: moment{Wall: 1_000_000}}
+	h := &harness{t: t, waiting: map[uint64]func(kmsg.Response){}, at: eventTime{Wall: 1_000_000}}
 	h.coordinator = &Coordinator{
 		Config: Config{MaxTimeout: 15 * time.Minute, TimeoutCheckInterval: time.Second, IDExpiration: time.Hour, ExpiryCheckInterval: time.Minute, MaxEpoch: MaxEpoch},
 		NewProducerID: func() (record.ProducerID, bool) {
@@ -94,7 +94,7 @@ func (h *harness) compacted() []codec.Entry {
 func (h *harness) drain() {
 	for !h.out.Empty() {
 		out, end := h.out, record.Offset(len(h.log))
-		h.out = coordination.Out{}
+		h.out = coordination.Output{}
 		for _, r := range out.Reads {
 			h.rt.ReadDone(r.Seq, coordination.ReadResult{Committed: end, End: end, Region: storage.Region{Len: int64(end)}}, nil, h.at, &h.out)
 		}
@@ -113,7 +113,7 @@ func (h *harness) drain() {
 				}
 			}
 		}
-		h.appends, h.calls, h.lines = append(h.appends, out.Appends...), append(h.calls, out.Calls...), append(h.lines, out.Lines...)
+		h.appends, h.calls, h.lines = append(h.appends, out.Appends...), append(h.calls, out.Calls...), append(h.lines, out.LogEntries...)
 		for _, r := range out.Replies {
 			h.waiting[r.Caller.Seq](r.Response.Body.(kmsg.Response))
 			delete(h.waiting, r.Caller.Seq)

@@ -18,7 +18,7 @@ func init() {
 
 // initProducerID serves InitProducerId for a transactional id. It fences the previous producer instance,
 // or bumps the epoch of an instance that sends its current producer id and epoch (KIP-360).
-func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest, at moment, fx *effects) (*kmsg.InitProducerIDResponse, error) {
+func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest, at eventTime, fx *effects) (*kmsg.InitProducerIDResponse, error) {
 	claimed := noProducer
 	if req.Version >= 3 {
 		claimed = producerOf(req.ProducerID, req.ProducerEpoch)
@@ -48,7 +48,7 @@ func (s *shard) initProducerID(_ *wire.Request, req *kmsg.InitProducerIDRequest,
 //
 // An ongoing transaction must be aborted first. The call then only starts the abort and returns a markersPendingError,
 // so that the request is handled again once the markers are written.
-func (s *shard) assignNextProducer(id string, claimed Producer, timeoutMillis int32, at moment, fx *effects) (Producer, error) {
+func (s *shard) assignNextProducer(id string, claimed Producer, timeoutMillis int32, at eventTime, fx *effects) (Producer, error) {
 	// Decide on the state that the id will have once any outstanding markers are written. Only an unknown id fails.
 	st, err := s.stateAfterMarkers(id)
 	exists := err == nil

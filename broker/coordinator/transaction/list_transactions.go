@@ -31,7 +31,7 @@ func init() {
 
 // listTransactions lists the ids that pass every given filter: state, producer id,
 // duration (KIP-994) and id pattern (KIP-1152).
-func listTransactions(req *kmsg.ListTransactionsRequest, at moment) (*listResponse, coordination.Lister[*listResponse]) {
+func listTransactions(req *kmsg.ListTransactionsRequest, at eventTime) (*listResponse, coordination.Lister[*listResponse]) {
 	resp := &listResponse{Version: req.Version}
 	matchesID, err := idMatcher(req.TransactionalIDPattern)
 	resp.ErrorCode = wire.Code(err)

@@ -29,7 +29,7 @@ type MarkerWriter struct {
 // Write appends the request's markers and calls reply once: when every append has a result, or at a
 // timeout. fromClient is false for a request from a coordinator. Clients may only abort, which is how
 // administrators end a hanging transaction (KIP-664).
-func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, image metadata.Image, at coordination.Moment, reply func(kmsg.Response)) {
+func (w *MarkerWriter) Write(req *kmsg.WriteTxnMarkersRequest, fromClient bool, image metadata.Image, at coordination.EventTime, reply func(kmsg.Response)) {
 	limit := coordinatorMarkerTimeout
 	if fromClient {
 		limit = adminMarkerTimeout

@@ -22,7 +22,7 @@ var errCommitsPaused = fmt.Errorf("%w: commits are paused for a backup", wire.Er
 
 // listShard serves a ListTransactions request that names this shard. If a tagged field asks for a pause, it pauses
 // commits for that long, and returns the shard's Commits instead of a list.
-func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at moment, _ *effects) (*kmsg.ListTransactionsResponse, error) {
+func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at eventTime, _ *effects) (*kmsg.ListTransactionsResponse, error) {
 	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
 	switch {
 	case !pauses:
@@ -47,7 +47,7 @@ func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at
 }
 
 // checkNotPaused returns a retriable error while commits are paused.
-func (s *shard) checkNotPaused(at moment) error {
+func (s *shard) checkNotPaused(at eventTime) error {
 	if at.Now < s.pausedUntil {
 		assert.Reached("transaction: commit rejected during a backup's cut")
 		return errCommitsPaused

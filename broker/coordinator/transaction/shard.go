@@ -105,13 +105,13 @@ func (s *shard) Replay(e coordination.Entry) error {
 
 // writeState emits the record that sets an id's next state. s.entries changes only when the runtime replays that
 // record, after the current operation. committed, if not nil, runs once the record has committed.
-func writeState(id string, st state, committed coordination.Operation, at moment, fx *effects) {
+func writeState(id string, st state, committed coordination.Operation, at eventTime, fx *effects) {
 	st.updatedAt = at.Time()
 	fx.Writes = append(fx.Writes, coordination.Write{Records: []coordination.Record{{Key: encodeKey(id), Value: st.encode()}}, Committed: committed})
 }
 
 // Start implements coordination.Shard. It resumes the transactions in progress.
-func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
+func (s *shard) Start(image metadata.Image, at eventTime, fx *effects) {
 	s.image = image
 	s.commitPosition = s.replayedEnd // compaction may have removed the last decision
 	s.continueStart(at, fx)
@@ -120,7 +120,7 @@ func (s *shard) Start(image metadata.Image, at moment, fx *effects) {
 // Starting implements coordination.SlicedStarter.
 func (s *shard) Starting() bool { return s.start.Running() }
 
-func (s *shard) continueStart(at moment, fx *effects) {
+func (s *shard) continueStart(at eventTime, fx *effects) {
 	ended := s.start.Advance(&s.ids, at.Budget, func(id string) bool {
 		e := s.entries[id]
 		if s.Config.CopiedAt > 0 && e.updatedAt < s.Config.CopiedAt {
@@ -143,7 +143,7 @@ func (s *shard) continueStart(at moment, fx *effects) {
 
 // SetImage implements coordination.Shard. It sends outstanding markers again if their partition has a new
 // leader. It skips a completion whose Prepare record has not committed, which has nil pendingMarkers.
-func (s *shard) SetImage(image metadata.Image, delta metadata.Delta, at moment, fx *effects) {
+func (s *shard) SetImage(image metadata.Image, delta metadata.Delta, at eventTime, fx *effects) {
 	s.image = image
 	for _, id := range keysWhere(s.completions, func(c *completion) bool { return c.pendingMarkers != nil }) {
 		if len(delta.Partitions) > 0 { // the leader may learn of the change a moment later, and reject this attempt too
@@ -160,7 +160,7 @@ func (s *shard) NextWake() clock.Instant {
 
 // Wake implements coordination.Shard. It runs only one of the due scans per call, so that the records of
 // that scan are replayed before the next scan runs.
-func (s *shard) Wake(at moment, fx *effects) {
+func (s *shard) Wake(at eventTime, fx *effects) {
 	switch {
 	case at.Now >= s.nextCompletionScan:
 		s.nextCompletionScan = clock.Never

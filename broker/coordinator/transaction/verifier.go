@@ -121,7 +121,7 @@ func (v *Verifier) newCall(image metadata.Image, batch []Verification, now clock
 	v.inFlight[callID] = sentCall{statePartition, leader, finish}
 	return coordination.Call{
 		To: leader, Request: verifyRequest(image, batch[0].TxnRef, partitions), Batcher: verifyBatcher{}, BatchKey: batchKey(statePartition),
-		Done: func(resp kmsg.Response, err error, _ moment, _ *effects) { finish(verifyResults(resp, err)) },
+		Done: func(resp kmsg.Response, err error, _ eventTime, _ *effects) { finish(verifyResults(resp, err)) },
 	}, nil
 }
 

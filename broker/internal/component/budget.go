@@ -34,4 +34,4 @@ func (b *Budget) Spend(items int) (more bool) {
 func (b *Budget) Spent() bool { return !b.Spend(0) }
 
 // NextSlice returns when a task that has used up the budget continues.
-func (m Moment) NextSlice() clock.Instant { return m.Now.Add(slicePause) }
+func (m EventTime) NextSlice() clock.Instant { return m.Now.Add(slicePause) }

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Line is a log message. Text is constant; values go in Attrs.
-type Line struct {
+// LogEntry is a log message. Text is constant; values go in Attrs.
+type LogEntry struct {
 	Level slog.Level
 	Text  string
 	Attrs []slog.Attr
@@ -26,8 +26,8 @@ type Call struct {
 	Req kmsg.Request
 }
 
-// Moment is the time of an event.
-type Moment struct {
+// EventTime is the time of an event.
+type EventTime struct {
 	Now  clock.Instant
 	Wall record.Timestamp // by this node's clock
 	// Cluster is the wall time that the cluster agrees on, or 0 if it is unknown.
@@ -45,4 +45,4 @@ type Moment struct {
 }
 
 // Time returns the cluster time if it is known, and otherwise Wall.
-func (m Moment) Time() record.Timestamp { return cmp.Or(m.Cluster, m.Wall) }
+func (m EventTime) Time() record.Timestamp { return cmp.Or(m.Cluster, m.Wall) }

@@ -4,12 +4,12 @@ import "github.com/pawlbroker/pawl/broker/clock"
 
 // Tasks holds the continuations of long tasks, which take turns. O is the output of their owner.
 type Tasks[O any] struct {
-	queue  []func(Moment, *O)
+	queue  []func(EventTime, *O)
 	wakeAt clock.Instant
 }
 
 // Continue runs a task's next slice in a later step. The slice calls Continue again if work remains.
-func (t *Tasks[O]) Continue(at Moment, slice func(Moment, *O)) {
+func (t *Tasks[O]) Continue(at EventTime, slice func(EventTime, *O)) {
 	if len(t.queue) == 0 {
 		t.wakeAt = at.NextSlice()
 	}
@@ -25,7 +25,7 @@ func (t *Tasks[O]) NextWake() clock.Instant {
 }
 
 // Wake runs the slice that has waited longest, if it is due.
-func (t *Tasks[O]) Wake(at Moment, out *O) {
+func (t *Tasks[O]) Wake(at EventTime, out *O) {
 	if at.Now < t.NextWake() {
 		return
 	}

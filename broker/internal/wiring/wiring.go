@@ -1,6 +1,6 @@
 // Package wiring is the contract between a node and its components.
 //
-// A state machine only fills an Out. Its component carries that output out through a Node, and gets the node's events
+// A state machine only fills an Output. Its component carries that output out through a Node, and gets the node's events
 // through Hooks. A feature keeps its component in its own folder, in a package such as sharenode.
 package wiring
 
@@ -45,13 +45,13 @@ type Node struct {
 	ID     metadata.NodeID
 	Config *metadata.BrokerConfig // the static settings, to which the dynamic ones are applied before Hooks.Start
 	Table  *partition.Table
-	Out    *partition.Out // the table's output, and the responses and log lines of all components
+	Output *partition.Output // the table's output, and the responses and log lines of all components
 	// Handlers has the components' handlers of the route api.Node.
 	Handlers *api.Registry[func(Request)]
 
 	Now         func() clock.Instant
 	Wall        func() record.Timestamp
-	Moment      func() partition.Moment
+	EventTime   func() partition.EventTime
 	Image       func() metadata.Image
 	BrokerEpoch func() metadata.BrokerEpoch
 
@@ -89,7 +89,7 @@ func (r Response) Message() kmsg.Response {
 
 // Reply queues a response.
 func (n *Node) Reply(to wire.Caller, body wire.Body) {
-	n.Out.Replies = append(n.Out.Replies, wire.Reply{Caller: to, Response: wire.Response{Body: body}})
+	n.Output.Replies = append(n.Output.Replies, wire.Reply{Caller: to, Response: wire.Response{Body: body}})
 }
 
 // Fail responds to a whole request with an error.
@@ -102,12 +102,12 @@ func (n *Node) Reject(r Request) {
 	if r.Forwarded {
 		resp = wire.Response{Err: metadata.ErrNotController}
 	}
-	n.Out.Replies = append(n.Out.Replies, wire.Reply{Caller: r.Caller, Response: resp})
+	n.Output.Replies = append(n.Output.Replies, wire.Reply{Caller: r.Caller, Response: resp})
 }
 
 // Log queues a log message behind those that the components have already produced.
 func (n *Node) Log(level slog.Level, text string, attrs ...slog.Attr) {
-	n.Out.Lines = append(n.Out.Lines, partition.Line{Level: level, Text: text, Attrs: attrs})
+	n.Output.LogEntries = append(n.Output.LogEntries, partition.LogEntry{Level: level, Text: text, Attrs: attrs})
 }
 
 // Duration returns a setting whose unit is milliseconds.

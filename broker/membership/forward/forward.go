@@ -27,10 +27,10 @@ type Config struct {
 	// Timeout is how long a request waits for a controller to be elected, unless
 	// it has a shorter time limit of its own.
 	Timeout time.Duration
-	// Glance is the short timeout, used instead of Timeout for two requests that need not wait for an
+	// ShortTimeout is the short timeout, used instead of Timeout for two requests that need not wait for an
 	// election: DescribeQuorum, which the broker can serve without a controller, and automatic topic
 	// creation, which the client retries.
-	Glance time.Duration
+	ShortTimeout time.Duration
 	// Grace extends the timeout of a request in flight, so that the controller's own timeout
 	// response can arrive first.
 	Grace time.Duration
@@ -40,14 +40,14 @@ type Config struct {
 
 // DefaultConfig returns a timeout that fits within the request timeout of Kafka's clients.
 func DefaultConfig() Config {
-	return Config{Timeout: 25 * time.Second, Glance: 2 * time.Second, Grace: 100 * time.Millisecond, RetryAfter: 20 * time.Millisecond}
+	return Config{Timeout: 25 * time.Second, ShortTimeout: 2 * time.Second, Grace: 100 * time.Millisecond, RetryAfter: 20 * time.Millisecond}
 }
 
 // Token is the caller's context for a request. It is opaque, and is returned in the Result.
 type Token any
 
-// Out collects the effects of a call. The caller acts on it and resets it.
-type Out struct {
+// Output collects the effects of a call. The caller acts on it and resets it.
+type Output struct {
 	Calls   []Call
 	Answers []Result // of the requests that have finished
 }
@@ -99,19 +99,19 @@ type Table struct {
 func New(cfg Config) *Table { return &Table{cfg: cfg, controller: metadata.NoNode} }
 
 // Forward forwards a client's request in an Envelope.
-func (t *Table) Forward(r *wire.Request, token Token, now clock.Instant, out *Out) {
+func (t *Table) Forward(r *wire.Request, token Token, now clock.Instant, out *Output) {
 	p := &pendingRequest{token: token, request: wire.Envelope(r), inner: r, applyDeadline: now.Add(t.cfg.Timeout)}
 	p.timeoutAt = now.Add(t.timeout(r.Body))
 	t.add(p, out)
 }
 
 // SendInternal sends one of the broker's own requests, which must be safe to repeat.
-func (t *Table) SendInternal(req kmsg.Request, token Token, now clock.Instant, out *Out) {
+func (t *Table) SendInternal(req kmsg.Request, token Token, now clock.Instant, out *Output) {
 	p := &pendingRequest{token: token, request: req, applyDeadline: now.Add(t.cfg.Timeout)}
 	p.timeoutAt = p.applyDeadline
 	// The broker's own CreateTopics is an automatic topic creation.
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
-		p.timeoutAt = now.Add(t.cfg.Glance)
+		p.timeoutAt = now.Add(t.cfg.ShortTimeout)
 	}
 	t.add(p, out)
 }
@@ -122,17 +122,17 @@ func (t *Table) timeout(req kmsg.Request) time.Duration {
 		return min(max(time.Duration(r.Timeout())*time.Millisecond, 0), t.cfg.Timeout)
 	}
 	if _, ok := req.(*kmsg.DescribeQuorumRequest); ok {
-		return t.cfg.Glance
+		return t.cfg.ShortTimeout
 	}
 	return t.cfg.Timeout
 }
 
-func (t *Table) add(p *pendingRequest, out *Out) {
+func (t *Table) add(p *pendingRequest, out *Output) {
 	t.pending = append(t.pending, p)
 	t.trySend(p, out)
 }
 
-func (t *Table) trySend(p *pendingRequest, out *Out) {
+func (t *Table) trySend(p *pendingRequest, out *Output) {
 	if t.controller == metadata.NoNode {
 		p.retryAt = p.timeoutAt // SetController sends it earlier if a controller is elected
 		return
@@ -144,7 +144,7 @@ func (t *Table) trySend(p *pendingRequest, out *Out) {
 }
 
 // SetController sets the active controller, which may be metadata.NoNode.
-func (t *Table) SetController(node metadata.NodeID, out *Out) {
+func (t *Table) SetController(node metadata.NodeID, out *Output) {
 	t.controller = node
 	for _, p := range t.pending {
 		waiting := p.seq == 0
@@ -157,7 +157,7 @@ func (t *Table) SetController(node metadata.NodeID, out *Out) {
 }
 
 // HandleResponse handles the response to a Call, or its error.
-func (t *Table) HandleResponse(seq uint64, resp any, err error, now clock.Instant, out *Out) {
+func (t *Table) HandleResponse(seq uint64, resp any, err error, now clock.Instant, out *Output) {
 	i := slices.IndexFunc(t.pending, func(p *pendingRequest) bool { return p.seq == seq })
 	if i < 0 {
 		return // the request has timed out, or was sent again under another number
@@ -211,13 +211,13 @@ func timeoutError(r *wire.Request) error {
 }
 
 // SetApplied sets the offset that the local image has reached.
-func (t *Table) SetApplied(applied metadata.Offset, out *Out) {
+func (t *Table) SetApplied(applied metadata.Offset, out *Output) {
 	t.applied = applied
 	t.deliver(out)
 }
 
 // deliver returns the results whose effects the local image includes.
-func (t *Table) deliver(out *Out) {
+func (t *Table) deliver(out *Output) {
 	t.pending = slices.DeleteFunc(t.pending, func(p *pendingRequest) bool {
 		if !p.completed || p.offset > t.applied {
 			return false
@@ -241,7 +241,7 @@ func (t *Table) NextWake() clock.Instant {
 }
 
 // Wake retries and expires the requests that are due.
-func (t *Table) Wake(now clock.Instant, out *Out) {
+func (t *Table) Wake(now clock.Instant, out *Output) {
 	for _, p := range t.pending {
 		switch {
 		case p.seq != 0 && now >= p.timeoutAt.Add(t.cfg.Grace):

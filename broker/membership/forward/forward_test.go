@@ -16,7 +16,7 @@ import (
 type harness struct {
 	t   *testing.T
 	tab *Table
-	out Out
+	out Output
 	now clock.Instant
 }
 
@@ -34,7 +34,7 @@ func (d *harness) call() Call {
 		d.t.Fatalf("calls %v, want one", d.out.Calls)
 	}
 	c := d.out.Calls[0]
-	d.out = Out{}
+	d.out = Output{}
 	return c
 }
 
@@ -64,7 +64,7 @@ func (d *harness) answers(want int) []Result {
 		d.t.Fatalf("%d answers, want %d", len(d.out.Answers), want)
 	}
 	a := d.out.Answers
-	d.out = Out{}
+	d.out = Output{}
 	return a
 }
 
@@ -225,7 +225,7 @@ func TestOwnRequestsAreResentToANewController(t *testing.T) {
 	d.answers(1)
 }
 
-// The wait for a controller ends at the request's own timeout, at Glance for DescribeQuorum,
+// The wait for a controller ends at the request's own timeout, at ShortTimeout for DescribeQuorum,
 // and otherwise at Config.Timeout.
 func TestRequestTimeoutBoundsTheWaitForAController(t *testing.T) {
 	create := kmsg.NewPtrCreateTopicsRequest()
@@ -235,7 +235,7 @@ func TestRequestTimeoutBoundsTheWaitForAController(t *testing.T) {
 		want time.Duration
 	}{
 		{create, 3 * time.Second},
-		{kmsg.NewPtrDescribeQuorumRequest(), DefaultConfig().Glance},
+		{kmsg.NewPtrDescribeQuorumRequest(), DefaultConfig().ShortTimeout},
 		{kmsg.NewPtrUnregisterBrokerRequest(), DefaultConfig().Timeout},
 	} {
 		d := open(t)
@@ -264,8 +264,8 @@ func TestRequestTimeoutBoundsTheWaitForAResponse(t *testing.T) {
 		err  error
 	}{
 		{create, false, 300 * time.Millisecond, wire.ErrPeerGone},
-		{kmsg.NewPtrDescribeQuorumRequest(), false, cfg.Glance, metadata.ErrNotController},
-		{create, true, cfg.Glance, wire.ErrPeerGone},
+		{kmsg.NewPtrDescribeQuorumRequest(), false, cfg.ShortTimeout, metadata.ErrNotController},
+		{create, true, cfg.ShortTimeout, wire.ErrPeerGone},
 	} {
 		d := open(t)
 		d.tab.SetController(2, &d.out)

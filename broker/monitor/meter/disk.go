@@ -54,8 +54,8 @@ func (m *Disk) JobSubmitted(j job.Job, now clock.Instant) {
 
 // JobDone records the result of a job. The writes of a directory complete in the order of their submission.
 func (m *Disk) JobDone(res *job.Result, now clock.Instant) {
-	// An early result only says that an append is readable. Its final result follows after the sync.
-	if res.Early {
+	// An unsynced result only says that an append is readable. Its final result follows after the sync.
+	if res.Unsynced {
 		return
 	}
 	if res.Err != nil {
@@ -99,7 +99,7 @@ func (m *Disk) CountError(err error) {
 		m.counters.NoSpaceErrors++
 	case errors.Is(err, syscall.EIO), errors.Is(err, storage.ErrUnread):
 		m.counters.IOErrors++
-	case errors.As(err, new(*storage.DamageError)):
+	case errors.As(err, new(*storage.CorruptionError)):
 		m.counters.CorruptionErrors++
 	}
 }

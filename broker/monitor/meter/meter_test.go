@@ -57,14 +57,14 @@ func TestCommitGroupsExcludeQueueing(t *testing.T) {
 	for _, at := range []clock.Instant{10, 11, 12} {
 		m.JobSubmitted(j, at*ms)
 	}
-	m.JobDone(&job.Result{Job: j, Early: true}, 13*ms)
+	m.JobDone(&job.Result{Job: j, Unsynced: true}, 13*ms)
 	for _, at := range []clock.Instant{15, 20, 20} {
 		m.JobDone(&job.Result{Job: j}, at*ms)
 	}
 	wantHistogram(t, "appends", m.counters.Appends, 3, 5+9+8)
 	wantHistogram(t, "commits", m.counters.Commits, 2, 5+5)
 
-	for _, err := range []error{syscall.EIO, storage.ErrNoSpace, &storage.DamageError{}, storage.ErrGone} {
+	for _, err := range []error{syscall.EIO, storage.ErrNoSpace, &storage.CorruptionError{}, storage.ErrGone} {
 		m.JobDone(&job.Result{Job: job.Read{}, Err: fmt.Errorf("read: %w", err)}, 30*ms)
 	}
 	if c := m.counters; c.AppendBytes != 300 || c.IOErrors != 1 || c.NoSpaceErrors != 1 || c.CorruptionErrors != 1 {

@@ -26,8 +26,8 @@ const (
 // Suffix is the file name extension of recordings.
 const Suffix = ".recording"
 
-// ErrDamaged means that a recording fails its checksums.
-var ErrDamaged = errors.New("corrupt recording")
+// ErrCorrupt means that a recording fails its checksums.
+var ErrCorrupt = errors.New("corrupt recording")
 
 // errTorn means that a recording ends inside a block, as it may if the process was killed.
 var errTorn = errors.New("torn block")
@@ -62,7 +62,7 @@ func (br *blockReader) next() ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case crc32.Checksum(header[:8], castagnoli) != binary.BigEndian.Uint32(header[8:]):
-		return nil, fmt.Errorf("%w: header checksum mismatch in the block at byte %d", ErrDamaged, br.pos)
+		return nil, fmt.Errorf("%w: header checksum mismatch in the block at byte %d", ErrCorrupt, br.pos)
 	}
 	size := int64(binary.BigEndian.Uint32(header[:]))
 	body, err := io.ReadAll(io.LimitReader(br.r, size))
@@ -72,7 +72,7 @@ func (br *blockReader) next() ([]byte, error) {
 	case int64(len(body)) < size:
 		return nil, errTorn
 	case crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(header[4:]):
-		return nil, fmt.Errorf("%w: checksum mismatch in the block at byte %d", ErrDamaged, br.pos)
+		return nil, fmt.Errorf("%w: checksum mismatch in the block at byte %d", ErrCorrupt, br.pos)
 	}
 	br.end += blockHeaderBytes + size
 	return codec.Decompress(codec.Snappy, body, maxBlockBytes)

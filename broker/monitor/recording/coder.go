@@ -219,9 +219,9 @@ func (e *recordedError) Unwrap() []error { return e.wrapped }
 // An error is recorded with a list of kinds, one for each error that it matches. A kind is an index into
 // sentinels, or one of these, which are followed by their details.
 const (
-	errKindCode   = len(sentinels) + iota // a Kafka error code; used if nothing else matches
-	errKindDamage                         // a *storage.DamageError
-	errKindRegion                         // a *storage.RegionError
+	errKindCode       = len(sentinels) + iota // a Kafka error code; used if nothing else matches
+	errKindCorruption                         // a *storage.CorruptionError
+	errKindRegion                             // a *storage.RegionError
 )
 
 // err codes an error, which may be nil, as its message and the errors that it matches.
@@ -251,10 +251,10 @@ func (c *coder) nonNilErr(err *error) {
 			code := wire.Code(*err)
 			number(c, &code)
 			decoded.wrapped = append(decoded.wrapped, wire.ErrorOf(code))
-		case *kind == errKindDamage:
-			d := new(storage.DamageError)
+		case *kind == errKindCorruption:
+			d := new(storage.CorruptionError)
 			errors.As(*err, &d)
-			c.damageError(d)
+			c.corruptionError(d)
 			decoded.wrapped = append(decoded.wrapped, d)
 		case *kind == errKindRegion:
 			r := new(storage.RegionError)
@@ -272,16 +272,16 @@ func (c *coder) nonNilErr(err *error) {
 	}
 }
 
-func (c *coder) damageError(d *storage.DamageError) {
+func (c *coder) corruptionError(d *storage.CorruptionError) {
 	c.text(&d.File)
 	number(c, &d.Pos)
 	c.text(&d.What)
 }
 
-// optionalDamage codes a DamageError that may be nil.
-func (c *coder) optionalDamage(d **storage.DamageError) {
+// optionalCorruption codes a CorruptionError that may be nil.
+func (c *coder) optionalCorruption(d **storage.CorruptionError) {
 	if optional(c, d) {
-		c.damageError(*d)
+		c.corruptionError(*d)
 	}
 }
 
@@ -306,8 +306,8 @@ func errorKindsOf(err error) (kinds []int) {
 			kinds = append(kinds, i)
 		}
 	}
-	if errors.As(err, new(*storage.DamageError)) {
-		kinds = append(kinds, errKindDamage)
+	if errors.As(err, new(*storage.CorruptionError)) {
+		kinds = append(kinds, errKindCorruption)
 	}
 	if errors.As(err, new(*storage.RegionError)) {
 		kinds = append(kinds, errKindRegion)

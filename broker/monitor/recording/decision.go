@@ -55,7 +55,7 @@ func (c *coder) job(j job.Job) {
 		c.boolean(&j.PageCache)
 		c.boolean(&j.SkipJournal)
 		c.boolean(&j.Fetched)
-		c.boolean(&j.Early)
+		c.boolean(&j.ReportUnsynced)
 		return
 	case job.RaiseStart:
 		c.snapshot(&storage.Snapshot{Log: j.Log, Data: j.Deleted, EncodeParts: j.EncodeDeletedParts})

@@ -224,7 +224,7 @@ func TestDamageIsSaidWithItsPlace(t *testing.T) {
 			block, events = second, len(p)/2-1
 		}
 		o, err := Replay(bytes.NewReader(file), nil)
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), fmt.Sprintf("block at byte %d", block)) || o.Events != events {
+		if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("block at byte %d", block)) || o.Events != events {
 			t.Fatalf("byte %d of %d is another: %d events, %v", at, len(file), o.Events, err)
 		}
 		file[at] ^= 0x10
@@ -259,7 +259,7 @@ func BenchmarkProduce(b *testing.B) {
 }
 
 func TestErrorsAnswerTheSameQuestions(t *testing.T) {
-	damage := &storage.DamageError{File: "f", Pos: 7, What: "w"}
+	damage := &storage.CorruptionError{File: "f", Pos: 7, What: "w"}
 	region := &storage.RegionError{Region: storage.Region{Pos: 3, Len: 4}, Err: syscall.EIO}
 	for _, want := range []error{
 		nil, storage.ErrNoSpace, fmt.Errorf("append: %w", storage.ErrNotNext), errors.Join(damage, storage.ErrGone), region,
@@ -283,7 +283,7 @@ func TestErrorsAnswerTheSameQuestions(t *testing.T) {
 				t.Errorf("%v: is %v", want, known)
 			}
 		}
-		var a, b *storage.DamageError
+		var a, b *storage.CorruptionError
 		if errors.As(got, &a) != errors.As(want, &b) || a != nil && *a != *b {
 			t.Errorf("%v: %v, %v", want, a, b)
 		}

@@ -9,14 +9,14 @@ import (
 
 // A field that the recording omits makes the replay of a restart diverge.
 func TestRecoveryResultKeepsEveryField(t *testing.T) {
-	damage := &storage.DamageError{File: "f", Pos: 1, What: "corrupt"}
+	damage := &storage.CorruptionError{File: "f", Pos: 1, What: "corrupt"}
 	log := storage.RecoveredLog{
 		ID: storage.LogID{Partition: 1}, Snapshot: []byte{1}, After: []storage.BatchInfo{{LastOffset: 1}},
-		Damage: damage, Unread: true, TailLost: true, Incomplete: true, Watermark: 1, HasWatermark: true,
+		Corruption: damage, Unread: true, TailLost: true, Incomplete: true, Watermark: 1, HasWatermark: true,
 		SnapshotParts: []storage.Part{{Data: []byte{1}}, storage.SharedPart([]byte{2})},
 	}
 	want := &storage.Recovered{
-		QuorumDamage: damage, QuorumBackup: "backup", Logs: []storage.RecoveredLog{log}, Quorum: [][]byte{{1}},
+		QuorumCorruption: damage, QuorumBackup: "backup", Logs: []storage.RecoveredLog{log}, Quorum: [][]byte{{1}},
 		Clean: true, Groups: 1, Bytes: 1, Spares: 1, Missing: true, SalvageCause: damage, SalvageDir: "salvage",
 	}
 	for _, v := range []reflect.Value{reflect.ValueOf(log), reflect.ValueOf(*want)} {

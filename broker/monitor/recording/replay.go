@@ -42,7 +42,7 @@ type Outcome struct {
 }
 
 // Replay feeds the recorded events to a new node and compares its outputs with the
-// recorded ones. The error matches ErrDiffers, ErrDamaged or ErrMalformed, or comes from
+// recorded ones. The error matches ErrDiffers, ErrCorrupt or ErrMalformed, or comes from
 // r. If trace is not nil, it is called with a description of every event and output.
 func Replay(r io.Reader, trace func(h Head, at clock.Instant, text string)) (Outcome, error) {
 	p := &replayer{trace: trace}

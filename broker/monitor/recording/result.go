@@ -13,12 +13,12 @@ import (
 // result codes the result of a job: its error, and the fields that this type of job sets. The job is recorded
 // only by its key (see jobKey), since the replayed node submits it again.
 func (c *coder) result(r *job.Result) {
-	key := keyOf(job.In(r.Dir, r.Job), r.Early)
+	key := keyOf(job.In(r.Dir, r.Job), r.Unsynced)
 	c.jobKey(&key)
 	if c.decoding {
 		r.Job = c.jobs.take(key)
 		r.Dir = key.dir
-		r.Early = key.early
+		r.Unsynced = key.early
 		if r.Job == nil {
 			c.fail()
 			return
@@ -212,7 +212,7 @@ func (c *coder) recovered(p **storage.Recovered) {
 		c.view(l.ID, &l.View)
 		c.bytes(&l.Snapshot)
 		list(c, &l.After, c.batchInfo)
-		c.optionalDamage(&l.Damage)
+		c.optionalCorruption(&l.Corruption)
 		c.boolean(&l.Unread)
 		c.boolean(&l.TailLost)
 		c.boolean(&l.Incomplete)
@@ -221,9 +221,9 @@ func (c *coder) recovered(p **storage.Recovered) {
 		list(c, &l.SnapshotParts, c.part)
 	})
 	list(c, &r.Quorum, c.quorumRecord)
-	c.optionalDamage(&r.QuorumDamage)
+	c.optionalCorruption(&r.QuorumCorruption)
 	c.text(&r.QuorumBackup)
-	c.optionalDamage(&r.SalvageCause)
+	c.optionalCorruption(&r.SalvageCause)
 	c.text(&r.SalvageDir)
 	c.boolean(&r.Clean)
 	number(c, &r.Groups) // the commit groups replayed from the journal

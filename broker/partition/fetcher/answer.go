@@ -24,7 +24,7 @@ import (
 var errBadResponse = errors.New("fetch response does not match the request")
 
 // handleFailure handles a call that got no usable response.
-func (l *leaderState) handleFailure(f *Fetcher, err error, now clock.Instant, out *Out) {
+func (l *leaderState) handleFailure(f *Fetcher, err error, now clock.Instant, out *Output) {
 	if l.closing { // the request that closes the session is not retried
 		l.sessionClosed()
 		return
@@ -37,17 +37,17 @@ func (l *leaderState) handleFailure(f *Fetcher, err error, now clock.Instant, ou
 }
 
 // logFailure logs the first of a series of failures to fetch from the leader.
-func (l *leaderState) logFailure(err error, out *Out) {
+func (l *leaderState) logFailure(err error, out *Output) {
 	if l.failureLogged {
 		return
 	}
 	l.failureLogged = true
-	out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "cannot fetch from leader", Attrs: []slog.Attr{
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "cannot fetch from leader", Attrs: []slog.Attr{
 		slog.Int("leader", int(l.node)), slog.Int("partitions", l.followedCount), slog.String("err", err.Error())}})
 }
 
 // handleResponse handles a response to an in-flight Fetch.
-func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.Instant, out *Out) {
+func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched, now clock.Instant, out *Output) {
 	if l.closing {
 		l.sessionClosed()
 		return
@@ -70,7 +70,7 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 		return
 	}
 	if l.failureLogged {
-		out.Lines = append(out.Lines, Line{
+		out.LogEntries = append(out.LogEntries, LogEntry{
 			Level: slog.LevelInfo,
 			Text:  "resumed fetching from leader",
 			Attrs: []slog.Attr{slog.Int("leader", int(l.node))},
@@ -104,7 +104,7 @@ func (l *leaderState) handleResponse(f *Fetcher, seq uint64, resp *wire.Fetched,
 }
 
 // handleSessionError handles a response with a top-level error, which resets the session.
-func (l *leaderState) handleSessionError(f *Fetcher, code int16, now clock.Instant, out *Out) {
+func (l *leaderState) handleSessionError(f *Fetcher, code int16, now clock.Instant, out *Output) {
 	assert.Reached("fetcher: session rejected")
 	f.Stats.Failures++
 	if code == wire.Code(wire.ErrFetchSessionNotFound) {
@@ -150,7 +150,7 @@ func (l *leaderState) validateResponse(number uint64, resp *wire.Fetched, stream
 // It discards the data instead if the partition has stopped accepting it, or its position has changed,
 // since the request was sent. The leader would not send that data again on its own, so needsResend makes a
 // later request list the partition.
-func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition, now clock.Instant, out *Out) bool {
+func (ps *partitionState) handleResponse(f *Fetcher, data *wire.FetchedPartition, now clock.Instant, out *Output) bool {
 	if !ps.accepting() || !ps.sentPosition.equivalent(ps.wantedPosition) {
 		ps.needsResend = true
 		ps.stateChanged(f, now)

@@ -113,11 +113,11 @@ type Follow struct {
 	HasConsumers bool
 }
 
-// Out is the output of a call. The caller acts on it and resets it.
-type Out struct {
-	Calls    []Call
-	Received []Received
-	Lines    []Line
+// Output is the output of a call. The caller acts on it and resets it.
+type Output struct {
+	Calls      []Call
+	Received   []Received
+	LogEntries []LogEntry
 }
 
 // Call is a request to a leader.
@@ -134,8 +134,8 @@ type Received struct {
 	wire.FetchedPartition
 }
 
-// Line is a log message.
-type Line = component.Line
+// LogEntry is a log message.
+type LogEntry = component.LogEntry
 
 // Stats holds the fetcher's counters.
 type Stats struct {
@@ -222,7 +222,7 @@ func (f *Fetcher) leaderFor(node metadata.NodeID) *leaderState {
 }
 
 // HandleResponse handles the result of a call: a response, or the error that prevented one.
-func (f *Fetcher) HandleResponse(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Out) {
+func (f *Fetcher) HandleResponse(from metadata.NodeID, seq uint64, resp *wire.Fetched, err error, now clock.Instant, out *Output) {
 	for _, l := range f.leaders {
 		// The response to an interrupting Fetch matches no leader's call in flight, and so is ignored.
 		if l.node != from || l.inFlightSeq != seq && !l.stream.awaits(seq) {
@@ -252,7 +252,7 @@ func (f *Fetcher) NextWake() clock.Instant {
 
 // Wake ends expired backoffs and sends the requests that are due. It is cheap if there are
 // none.
-func (f *Fetcher) Wake(now clock.Instant, out *Out) {
+func (f *Fetcher) Wake(now clock.Instant, out *Output) {
 	for {
 		ps, ok := f.retries.PopDue(now)
 		if !ok {
@@ -274,7 +274,7 @@ func (f *Fetcher) Wake(now clock.Instant, out *Out) {
 }
 
 // sendRequest adds the version and this node's identity to a request, queues it in out, and returns its number.
-func (f *Fetcher) sendRequest(to metadata.NodeID, req *kmsg.FetchRequest, out *Out) uint64 {
+func (f *Fetcher) sendRequest(to metadata.NodeID, req *kmsg.FetchRequest, out *Output) uint64 {
 	f.lastSeq++
 	req.Version = fetchVersion
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(f.cfg.Self), int64(f.brokerEpoch)

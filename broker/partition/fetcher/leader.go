@@ -109,7 +109,7 @@ func (l *leaderState) nextWake() clock.Instant {
 }
 
 // send sends the request that is due.
-func (l *leaderState) send(f *Fetcher, now clock.Instant, out *Out) {
+func (l *leaderState) send(f *Fetcher, now clock.Instant, out *Output) {
 	switch {
 	case l.inFlightSeq != 0:
 		l.interrupt(f, now, out)
@@ -121,7 +121,7 @@ func (l *leaderState) send(f *Fetcher, now clock.Instant, out *Out) {
 }
 
 // fetch sends a full or incremental Fetch for the fetchable partitions.
-func (l *leaderState) fetch(f *Fetcher, now clock.Instant, out *Out) {
+func (l *leaderState) fetch(f *Fetcher, now clock.Instant, out *Output) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = int32(f.cfg.MaxWait.Milliseconds())
 	req.MinBytes, req.MaxBytes = f.cfg.MinBytes, f.cfg.MaxBytes
@@ -150,7 +150,7 @@ func (l *leaderState) fetch(f *Fetcher, now clock.Instant, out *Out) {
 // interrupt sends an empty Fetch without a session, which makes the leader complete the delayed Fetch in
 // flight. It is repeated until the response arrives: if the leader's machine lost power, only sending more
 // data reveals that the connection is broken.
-func (l *leaderState) interrupt(f *Fetcher, now clock.Instant, out *Out) {
+func (l *leaderState) interrupt(f *Fetcher, now clock.Instant, out *Output) {
 	assert.Reached("fetcher: delayed fetch interrupted")
 	l.interruptAt = now.Add(f.cfg.MaxBackoff)
 	req := kmsg.NewPtrFetchRequest()
@@ -160,7 +160,7 @@ func (l *leaderState) interrupt(f *Fetcher, now clock.Instant, out *Out) {
 }
 
 // closeSession closes the session once no partition is followed from the leader.
-func (l *leaderState) closeSession(f *Fetcher, out *Out) {
+func (l *leaderState) closeSession(f *Fetcher, out *Output) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionID, req.SessionEpoch = l.sessionID, finalEpoch
 	l.closing = true

@@ -119,7 +119,7 @@ func (w *world) say(g *log) {
 }
 
 // step does what a node does after an event.
-func (w *world) step(out *Out) {
+func (w *world) step(out *Output) {
 	for _, r := range out.Received {
 		w.received(r)
 	}
@@ -163,7 +163,7 @@ func (w *world) arrive(v *server) {
 	if v.waiting != nil { // a node's Fetch ends the wait of its former one
 		w.answer(v, true)
 	}
-	var out session.Out
+	var out session.Output
 	s, err := v.cache.Begin(c.Req, 1, w.now, &out)
 	if err != nil {
 		v.answers = append(v.answers, reply{c.Seq, &wire.Fetched{ErrorCode: wire.Code(err)}})
@@ -246,7 +246,7 @@ func (w *world) answer(v *server, must bool) {
 	}
 	s.SetDelayed(false)
 	if s.ID() == 0 {
-		v.cache.Close(s, &session.Out{})
+		v.cache.Close(s, &session.Output{})
 	}
 	v.waiting = nil
 	v.answers = append(v.answers, reply{f.seq, resp})
@@ -257,7 +257,7 @@ func (w *world) comeBack(v *server) {
 	r := v.answers[0]
 	v.answers = v.answers[1:]
 	v.open = slices.DeleteFunc(v.open, func(c Call) bool { return c.Seq == r.seq })
-	var out Out
+	var out Output
 	w.f.HandleResponse(v.node, r.seq, r.resp, nil, w.now, &out)
 	w.step(&out)
 }
@@ -268,14 +268,14 @@ func (w *world) breakLink(v *server) {
 	if f := v.waiting; f != nil { // as a table does when a connection closes
 		f.session.SetDelayed(false)
 		if f.session.ID() == 0 {
-			v.cache.Close(f.session, &session.Out{})
+			v.cache.Close(f.session, &session.Output{})
 		}
 		v.waiting = nil
 	}
 	open := v.open
 	v.open = nil
 	for _, c := range open {
-		var out Out
+		var out Output
 		w.f.HandleResponse(v.node, c.Seq, nil, wire.ErrPeerGone, w.now, &out)
 		w.step(&out)
 	}
@@ -298,7 +298,7 @@ func (w *world) pass(d time.Duration) {
 			w.answer(v, true)
 		}
 	}
-	w.step(&Out{})
+	w.step(&Output{})
 }
 
 // The actions of the model.
@@ -327,21 +327,21 @@ func (w *world) Elect(t *rapid.T) {
 	g.leader = w.drawLeader(t).node
 	w.news(g)
 	w.say(g)
-	w.step(&Out{})
+	w.step(&Output{})
 }
 
 func (w *world) Follow(t *rapid.T) {
 	g := w.draw(t)
 	g.followed, g.paused = !g.followed, rapid.Bool().Draw(t, "paused")
 	w.say(g)
-	w.step(&Out{})
+	w.step(&Output{})
 }
 
 func (w *world) Pause(t *rapid.T) {
 	g := w.draw(t)
 	g.paused = !g.paused
 	w.say(g)
-	w.step(&Out{})
+	w.step(&Output{})
 }
 
 // Truncate makes the follower's log shorter.
@@ -349,7 +349,7 @@ func (w *world) Truncate(t *rapid.T) {
 	g := w.draw(t)
 	g.has = record.Offset(rapid.IntRange(0, int(g.has)).Draw(t, "end"))
 	w.say(g)
-	w.step(&Out{})
+	w.step(&Output{})
 }
 
 // Late makes the follower say later, or not any more, where a log goes on.
@@ -357,7 +357,7 @@ func (w *world) Late(t *rapid.T) {
 	g := w.draw(t)
 	if g.late = !g.late; !g.late {
 		w.say(g)
-		w.step(&Out{})
+		w.step(&Output{})
 	}
 }
 
@@ -532,7 +532,7 @@ func TestFollowerReceivesEverything(t *testing.T) {
 			g.followed = true
 			w.say(g)
 		}
-		w.step(&Out{})
+		w.step(&Output{})
 		actions := rapid.StateMachineActions(w)
 		for i := range 4 { // most of what happens is that calls are carried
 			actions[fmt.Sprint("Arrive", i)], actions[fmt.Sprint("ComeBack", i)] = w.Arrive, w.ComeBack
@@ -542,7 +542,7 @@ func TestFollowerReceivesEverything(t *testing.T) {
 			g.paused, g.late = false, false
 			w.say(g)
 		}
-		w.step(&Out{})
+		w.step(&Output{})
 		w.settle()
 		stats.Fetches += w.f.Stats.Fetches
 		stats.Nudges += w.f.Stats.Nudges

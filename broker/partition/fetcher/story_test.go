@@ -38,7 +38,7 @@ func TestStories(t *testing.T) {
 		s.f.SetBrokerEpoch(7)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.sb.Reset()
-			var out Out
+			var out Output
 			switch d.Cmd {
 			case "follow":
 				s.follow(d)
@@ -113,7 +113,7 @@ func (s *story) follow(d *datadriven.TestData) {
 
 // answer is answer from=2 seq=1 [session=9] [code=0] [news=(t-0 ...)]
 // [batches=(...)] [diverging=(...)] [not-leader=(...)] [bad=(...)].
-func (s *story) answer(d *datadriven.TestData, out *Out) {
+func (s *story) answer(d *datadriven.TestData, out *Output) {
 	var from, seq int
 	resp := &wire.Fetched{}
 	d.ScanArgs(s.t, "from", &from)
@@ -147,8 +147,8 @@ func (s *story) answer(d *datadriven.TestData, out *Out) {
 	s.f.HandleResponse(metadata.NodeID(from), uint64(seq), resp, nil, s.now, out)
 }
 
-func (s *story) print(out Out) {
-	for _, l := range out.Lines {
+func (s *story) print(out Output) {
+	for _, l := range out.LogEntries {
 		fmt.Fprintf(&s.sb, "line: %s %v\n", l.Text, l.Attrs)
 	}
 	for _, r := range out.Received {

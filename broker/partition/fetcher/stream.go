@@ -54,7 +54,7 @@ func (l *leaderState) nextRenewal() clock.Instant {
 }
 
 // sendStreaming sends an incremental Fetch with a grant.
-func (l *leaderState) sendStreaming(f *Fetcher, req *kmsg.FetchRequest, now clock.Instant, out *Out) {
+func (l *leaderState) sendStreaming(f *Fetcher, req *kmsg.FetchRequest, now clock.Instant, out *Output) {
 	s := &l.stream
 	period := max(f.cfg.MaxWait, minRenewal)
 	maxWait := 2 * period // so that it lasts until its replacement arrives
@@ -134,7 +134,7 @@ func (s *streamState) measure(resp *wire.Fetched, w *window, now clock.Instant) 
 }
 
 // handleStreamed is handleResponse for one partition of a response to the streaming call seq.
-func (ps *partitionState) handleStreamed(f *Fetcher, seq uint64, data *wire.FetchedPartition, now clock.Instant, out *Out) {
+func (ps *partitionState) handleStreamed(f *Fetcher, seq uint64, data *wire.FetchedPartition, now clock.Instant, out *Output) {
 	if ps.listedSeq == 0 || seq < ps.listedSeq {
 		assert.Reached("fetcher: streamed response for an earlier position")
 		return

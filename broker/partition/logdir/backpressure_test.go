@@ -46,7 +46,7 @@ func TestAppendsWaitForALateCheckpoint(t *testing.T) {
 			d.Submit(job.Append{Write: write})
 			d.Submit(job.Truncate{})
 			d.Submit(job.FinishCheckpoint{})
-			if len(*submitted) != 1 || (*submitted)[0].Lane() == job.Logs || d.NextWake().Sub(0) != maxHold {
+			if len(*submitted) != 1 || (*submitted)[0].Queue() == job.Logs || d.NextWake().Sub(0) != maxHold {
 				t.Fatalf("%s: submitted %v and wakes at %v, want only the checkpoint and %v", name, *submitted, d.NextWake(), maxHold)
 			}
 			release(d)

@@ -175,7 +175,7 @@ func (c *checkpointer) isDue() bool {
 }
 
 // begin submits the first job of a checkpoint, and resets the counters that lead to the next.
-func (c *checkpointer) begin(at component.Moment) {
+func (c *checkpointer) begin(at component.EventTime) {
 	c.running = true
 	c.forced = false
 	c.removeFilesAt = clock.Never
@@ -198,7 +198,7 @@ func (c *checkpointer) segmentsDeleted(id storage.LogID, now clock.Instant) {
 
 // collectSnapshots returns the producer state of each log that has changed since the last checkpoint, and
 // remembers those logs in c.includedLogs.
-func (c *checkpointer) collectSnapshots(at component.Moment) []storage.Snapshot {
+func (c *checkpointer) collectSnapshots(at component.EventTime) []storage.Snapshot {
 	snaps := c.dir.Logs.Snapshots(at)
 	c.includedLogs = c.includedLogs[:0]
 	for _, s := range snaps {

@@ -54,7 +54,7 @@ type Env struct {
 // Logs is what a Dir needs to know about the replicas in it.
 type Logs interface {
 	// Snapshots returns a snapshot of every log that changed since the last call.
-	Snapshots(at component.Moment) []storage.Snapshot
+	Snapshots(at component.EventTime) []storage.Snapshot
 	// ChangedCount returns about how many snapshots that would be.
 	ChangedCount() int
 	// MarkChanged includes logs in the next Snapshots, after their checkpoint has failed.
@@ -152,10 +152,10 @@ func (d *Dir) Fail(err error) {
 // A job that would change the store after job.Close is dropped, as if the process had ended. The results of earlier
 // jobs can still cause one, and its failure would turn a clean shutdown into a disk error.
 func (d *Dir) Submit(j job.Job) {
-	if d.closed && j.Lane() != job.Reads {
+	if d.closed && j.Queue() != job.Reads {
 		return
 	}
-	mustWait := len(d.held.jobs) > 0 && j.Lane() == job.Logs
+	mustWait := len(d.held.jobs) > 0 && j.Queue() == job.Logs
 	switch write := j.(type) {
 	case job.Append:
 		isBehind := d.checkpoints.isBehind()
@@ -311,7 +311,7 @@ func (d *Dir) LastDurableCheckpoint() int64 { return d.checkpoints.lastDurable }
 func (d *Dir) CheckpointDue() bool { return d.Online() && d.checkpoints.isDue() }
 
 // BeginCheckpoint begins a checkpoint.
-func (d *Dir) BeginCheckpoint(at component.Moment) {
+func (d *Dir) BeginCheckpoint(at component.EventTime) {
 	d.checkpoints.begin(at)
 }
 
@@ -320,7 +320,7 @@ func (d *Dir) Checkpointing() bool { return d.checkpoints.running }
 
 // Close submits the pending deletions, and then the job that writes the last checkpoint and the
 // clean-shutdown marker.
-func (d *Dir) Close(at component.Moment) {
+func (d *Dir) Close(at component.EventTime) {
 	d.deletes.retry(at.Now)
 	snapshots := d.checkpoints.collectSnapshots(at)
 	d.Submit(job.Close{Snapshots: snapshots})

@@ -13,9 +13,9 @@ import (
 // idleLogs has no replicas.
 type idleLogs struct{ Logs }
 
-func (idleLogs) Snapshots(component.Moment) []storage.Snapshot { return nil }
-func (idleLogs) ChangedCount() int                             { return 0 }
-func (idleLogs) MarkChanged([]storage.LogID)                   {}
+func (idleLogs) Snapshots(component.EventTime) []storage.Snapshot { return nil }
+func (idleLogs) ChangedCount() int                                { return 0 }
+func (idleLogs) MarkChanged([]storage.LogID)                      {}
 
 // newCheckpointingDir returns a directory whose first checkpoint has begun, and its latest job. The directory has
 // 1,000 MiB free beyond twice its reserve.
@@ -26,7 +26,7 @@ func newCheckpointingDir() (*Dir, *job.Job) {
 	d.SetReuseAge(time.Minute)
 	d.Space.Configure(100<<20, 0)
 	d.Space.EndMeasurement(10_000<<20, 1200<<20)
-	d.BeginCheckpoint(component.Moment{})
+	d.BeginCheckpoint(component.EventTime{})
 	return d, &last
 }
 

@@ -262,8 +262,8 @@ const unknownUsableBytes = 1 << 40
 // It leaves out a log that is merely incomplete, which means that other replicas can restore its missing
 // bytes. Such a log is reported once it is open. Unlike the report at startup, that one never removes the
 // partition's last eligible replica, which can therefore go on to repair itself from the others.
-func (s *Set) CorruptLogs() (logs []wire.DamagedLog) {
-	isCorrupt := func(l *storage.RecoveredLog) bool { return l.Damage != nil && !l.Incomplete }
+func (s *Set) CorruptLogs() (logs []wire.CorruptLog) {
+	isCorrupt := func(l *storage.RecoveredLog) bool { return l.Corruption != nil && !l.Incomplete }
 	mayReturn := map[storage.LogID]bool{}
 	for _, d := range s.All {
 		for id, l := range d.unopened { //pawl:unordered fills a set
@@ -275,7 +275,7 @@ func (s *Set) CorruptLogs() (logs []wire.DamagedLog) {
 		}
 	}
 	for _, id := range sortedIDs(mayReturn) {
-		log := wire.DamagedLog{Topic: id.Topic, Index: id.Partition}
+		log := wire.CorruptLog{Topic: id.Topic, Index: id.Partition}
 		if mayReturn[id] {
 			log.Epoch = -1
 		}
@@ -306,7 +306,7 @@ func (s *Set) MarkMissingLogs(image metadata.Image) {
 			isReliedOn := hasOnlyCopy(p, s.self) || mark.AwaitsJournal && slices.Contains(slices.Concat(p.ISR, p.ELR), s.self)
 			if d.unopened[id] == nil && d.HasID(image.AssignedDir(s.self, p.Topic, p.Index)) && isReliedOn {
 				assert.Reached("broker: only copy of a partition may be lost")
-				d.unopened[id] = &storage.RecoveredLog{ID: id, Damage: placeholder.Damage}
+				d.unopened[id] = &storage.RecoveredLog{ID: id, Corruption: placeholder.Corruption}
 				d.missing[id] = true
 			}
 		}

@@ -20,7 +20,7 @@ type watchdog struct {
 // which may take long on a healthy disk.
 func isWatched(j job.Job) bool {
 	_, recovery := j.(job.Recover)
-	return j.Lane() == job.Logs && !recovery
+	return j.Queue() == job.Logs && !recovery
 }
 
 func (w *watchdog) submitted(j job.Job, now clock.Instant) {
@@ -37,8 +37,8 @@ func (w *watchdog) submitted(j job.Job, now clock.Instant) {
 }
 
 func (w *watchdog) done(res *job.Result, now clock.Instant) {
-	// An early result precedes the sync of an append, whose final result follows.
-	if isWatched(res.Job) && !res.Early {
+	// An unsynced result precedes the sync of an append, whose final result follows.
+	if isWatched(res.Job) && !res.Unsynced {
 		w.outstanding--
 		gap := w.resetTimer(now)
 		w.detector.Observe(gap)

@@ -20,7 +20,7 @@ type pendingAppend struct {
 // the batches to the disk at once and in order, and report each result with AppendSynced or AppendFailed.
 //
 // ticket is the caller's id for this produce. Unless Produce returns an error, it comes back in exactly one
-// entry of Out.Done.
+// entry of Output.Done.
 func (r *Replica) Produce(b record.Batch, acks Acks, ticket Ticket) (record.Offset, error) {
 	return r.ProduceBatches([]record.Batch{b}, acks, ticket)
 }
@@ -104,7 +104,7 @@ func (r *Replica) MakeVisible(next record.Offset) {
 }
 
 // AppendSynced reports that the oldest in-flight append is synced.
-func (r *Replica) AppendSynced(now clock.Instant, out *Out) {
+func (r *Replica) AppendSynced(now clock.Instant, out *Output) {
 	assert.That(len(r.appends) > 0 && !r.appends[0].willFail, "replica: synced append was not in flight")
 	if r.leaderState != nil {
 		// Followers that have reached the old synced offset were caught up until this moment.
@@ -126,7 +126,7 @@ func (r *Replica) AppendSynced(now clock.Instant, out *Out) {
 // AppendFailed returns the log end offset, rolled back to before those appends. The caller
 // must discard any state derived from records at or above it. A follower does not fetch
 // again before retryAt.
-func (r *Replica) AppendFailed(err error, retryAt clock.Instant, out *Out) record.Offset {
+func (r *Replica) AppendFailed(err error, retryAt clock.Instant, out *Output) record.Offset {
 	assert.That(len(r.appends) > 0, "replica: rejected append was not in flight")
 	// Only the first failure rolls back. The appends that it marks are just removed when their results
 	// arrive.
@@ -171,7 +171,7 @@ func (r *Replica) popAppend() {
 
 // advanceHighWatermark raises the high watermark as far as the role allows, and completes
 // the pending produces that are now satisfied.
-func (r *Replica) advanceHighWatermark(out *Out) {
+func (r *Replica) advanceHighWatermark(out *Output) {
 	committed := r.highWatermark
 	switch {
 	case r.role == leading && r.truncating:

@@ -155,7 +155,7 @@ func (r *Replica) Diverged(d Divergence) (end record.Offset, losesCommitted bool
 
 // Truncated reports that a truncation or reset has completed, and that the log now holds
 // [start, end). The replica takes ownership of epochs.
-func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *Out) {
+func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *Output) {
 	assert.That(r.truncating && len(r.appends) == 0, "replica: unexpected truncation completed")
 	r.truncating = false
 	r.logStart = start
@@ -170,7 +170,7 @@ func (r *Replica) Truncated(start, end record.Offset, epochs []EpochStart, out *
 
 // TruncateFailed reports that a truncation or reset failed for lack of disk space and
 // left the log unchanged. A follower fetches again at retryAt.
-func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Out) {
+func (r *Replica) TruncateFailed(retryAt clock.Instant, out *Output) {
 	assert.That(r.truncating, "replica: failed truncation was not in flight")
 	r.truncating = false
 	r.Pause(retryAt)

@@ -114,7 +114,7 @@ func (r *Replica) Matched() bool { return r.role == following && r.followerState
 //
 // The caller must not pass the high watermark of a response with a diverging epoch,
 // because it does not apply to the records that will be truncated (KAFKA-14704).
-func (r *Replica) MarkMatched(highWatermark record.Offset, out *Out) {
+func (r *Replica) MarkMatched(highWatermark record.Offset, out *Output) {
 	f := r.followerState
 	f.matched = true
 	if f.leaderHW < 0 {

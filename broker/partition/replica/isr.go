@@ -57,7 +57,7 @@ const (
 // The high watermark uses the maximal ISR: a follower that is being removed counts until
 // the controller agrees, and one that is being added counts at once. Committed records
 // are therefore on every replica that the controller may elect, whatever the outcome.
-func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Out) {
+func (r *Replica) maybeProposeISR(n *Node, now clock.Instant, out *Output) {
 	ls := r.leaderState
 	if ls == nil || r.truncating || ls.proposalInFlight || now < ls.retryAt {
 		return
@@ -171,7 +171,7 @@ func (r *Replica) canJoin(f *followerProgress, n *Node, now clock.Instant) bool 
 
 // HandleProposalOutcome reports the outcome of a proposal. It never changes the ISR: an accepted proposal
 // takes effect when the new partition state arrives, through Assigned. Only the epochs of proposal are used.
-func (r *Replica) HandleProposalOutcome(proposal *Proposal, outcome ProposalOutcome, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) HandleProposalOutcome(proposal *Proposal, outcome ProposalOutcome, n *Node, now clock.Instant, out *Output) {
 	ls := r.leaderState
 	if ls == nil || !ls.proposalInFlight || proposal.LeaderEpoch != r.leaderEpoch || proposal.Epoch != r.partitionEpoch {
 		return // newer metadata has superseded the proposal

@@ -204,7 +204,7 @@ const (
 
 // updateLeaderState applies state, the partition's new state in the metadata, on the leader. It rebuilds the
 // list of followers from the assignment, and keeps the progress of those that were already in it.
-func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.Instant, out *Output) {
 	if r.leaderState == nil {
 		r.leaderState = newLeaderState(now)
 	}
@@ -248,7 +248,7 @@ func (r *Replica) updateLeaderState(state *PartitionState, n *Node, now clock.In
 
 // isrChanged acts on a possible change of the ISR or of its minimum size. Below the minimum, it fails the
 // pending produces with acks=all, because their records cannot commit.
-func (r *Replica) isrChanged(n *Node, now clock.Instant, out *Out) {
+func (r *Replica) isrChanged(n *Node, now clock.Instant, out *Output) {
 	if r.UnderMinISR() {
 		waiting := len(r.pending)
 		r.failAwaitingCommit(ErrUnderMinISR, out)
@@ -261,7 +261,7 @@ func (r *Replica) isrChanged(n *Node, now clock.Instant, out *Out) {
 }
 
 // SetMinISR applies a change of min.insync.replicas.
-func (r *Replica) SetMinISR(minISR int, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) SetMinISR(minISR int, n *Node, now clock.Instant, out *Output) {
 	if r.leaderState != nil {
 		r.leaderState.minISR = min(minISR, len(r.leaderState.followers)+1)
 		r.isrChanged(n, now, out)
@@ -336,7 +336,7 @@ type Report struct {
 // HandleProgress handles a follower's progress report and returns whether it was accepted. It
 // ignores a report with a stale broker epoch or another leader epoch, because the
 // follower's log may have been truncated since (KIP-903, KIP-320).
-func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out *Out) bool {
+func (r *Replica) HandleProgress(report Report, n *Node, now clock.Instant, out *Output) bool {
 	if !r.IsActiveLeader() || r.leaderState == nil || report.LeaderEpoch != r.leaderEpoch {
 		return false
 	}
@@ -425,7 +425,7 @@ func (f *followerProgress) resetProgress(epoch metadata.BrokerEpoch) {
 // the ISR. It returns whether the follower may discard the log: it is in neither the ISR nor the ELR, and no
 // proposal of this leader can still add it. node must be a follower of this leader (see IsCurrentFollower).
 // The follower's reports count again as far as HandleFetch shows that it has the records.
-func (r *Replica) HandleCorruptLog(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Out) bool {
+func (r *Replica) HandleCorruptLog(node metadata.NodeID, brokerEpoch metadata.BrokerEpoch, n *Node, now clock.Instant, out *Output) bool {
 	f, ok := r.leaderState.follower(node)
 	assert.That(ok, "replica: lost log reported by a node that is not a follower")
 	f.resetProgress(brokerEpoch)
@@ -460,7 +460,7 @@ func (r *Replica) MayStream(node metadata.NodeID) bool {
 // Wake runs the timers that are due, and acts on changes of Node.Brokers. On a follower it ends an expired
 // pause in fetching, and reports whether it did. On a leader it ends the backoff between ISR proposals, and
 // reevaluates the high watermark and the ISR.
-func (r *Replica) Wake(n *Node, now clock.Instant, out *Out) (resumed bool) {
+func (r *Replica) Wake(n *Node, now clock.Instant, out *Output) (resumed bool) {
 	if f := r.followerState; f != nil && f.pausedUntil > 0 && now >= f.pausedUntil {
 		f.pausedUntil = 0
 		resumed = true

@@ -172,7 +172,7 @@ func (n *node) register() {
 		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.FloorLevel), MaxSupportedVersion: int16(metadata.NewestLevel)},
 	}
 	if n.corrupt {
-		wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged([]wire.DamagedLog{{Topic: n.w.latest().Topic}}))
+		wire.SetTagBytes(&req.UnknownTags, wire.TagCorrupt, wire.EncodeCorrupt([]wire.CorruptLog{{Topic: n.w.latest().Topic}}))
 	}
 	resp := n.w.request(req).(*kmsg.BrokerRegistrationResponse)
 	n.w.Require(resp.ErrorCode == 0, "registration fails with %d", resp.ErrorCode)

@@ -18,7 +18,7 @@ type node struct {
 	replica.Node
 	w                  *world
 	r                  *replica.Replica
-	out                replica.Out
+	out                replica.Output
 	rack               string
 	process, directory byte
 	known              int // how many views it has applied
@@ -137,7 +137,7 @@ func (n *node) applyAll() {
 // act checks and performs the replica's output.
 func (n *node) act() {
 	w, out := n.w, n.out
-	n.out = replica.Out{}
+	n.out = replica.Output{}
 	w.observeCommits(n)
 	for _, d := range out.Done {
 		p, pending := n.produces[d.Ticket]

@@ -29,7 +29,7 @@ func (p *pendingProduce) next() record.Offset { return p.base + record.Offset(p.
 
 // Await registers ticket for records that were appended earlier at [base, next), such as
 // a duplicate batch. It may complete in this call.
-func (r *Replica) Await(base, next record.Offset, acks Acks, ticket Ticket, out *Out) {
+func (r *Replica) Await(base, next record.Offset, acks Acks, ticket Ticket, out *Output) {
 	r.noteAcks(next, acks)
 	acksAll := acks == AcksAll
 	if (acksAll && next <= r.highWatermark) || (!acksAll && next <= r.synced) {
@@ -64,7 +64,7 @@ func (r *Replica) noteAcks(next record.Offset, acks Acks) {
 
 // completePending acknowledges the pending produces whose records are committed or, for
 // acks=1, synced. It stops scanning as soon as no later entry can complete.
-func (r *Replica) completePending(out *Out) {
+func (r *Replica) completePending(out *Output) {
 	// The slice is filtered in place. i is the next entry to examine, and the examined entries that still
 	// wait are moved to r.pending[:kept].
 	kept, i := 0, 0
@@ -93,7 +93,7 @@ func (r *Replica) completePending(out *Out) {
 }
 
 // failPending fails every pending produce that has records at or above from.
-func (r *Replica) failPending(from record.Offset, err error, out *Out) {
+func (r *Replica) failPending(from record.Offset, err error, out *Output) {
 	i := len(r.pending)
 	for i > 0 && r.pending[i-1].next() > from {
 		i--
@@ -105,7 +105,7 @@ func (r *Replica) failPending(from record.Offset, err error, out *Out) {
 }
 
 // failAwaitingCommit fails the pending produces with acks=all.
-func (r *Replica) failAwaitingCommit(err error, out *Out) {
+func (r *Replica) failAwaitingCommit(err error, out *Output) {
 	kept := r.pending[:0]
 	for _, p := range r.pending {
 		if p.acksOne {

@@ -46,7 +46,7 @@ type quorumState struct {
 func (q *quorumState) inUse() bool { return q.enabled || q.maxBehind > 0 }
 
 // SetQuorumCommit applies a change of pawl.commit.
-func (r *Replica) SetQuorumCommit(enabled bool, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) SetQuorumCommit(enabled bool, n *Node, now clock.Instant, out *Output) {
 	if ls := r.leaderState; ls != nil && ls.quorum.enabled != enabled {
 		ls.quorum.enabled = enabled
 		r.isrChanged(n, now, out)

@@ -1,7 +1,7 @@
 // Package replica is the replication state machine of one partition replica. It assigns
 // offsets, tracks the synced offset, the high watermark and the ISR, and decides where a
 // follower truncates. It does no I/O and reads no clock: methods take values and add the
-// resulting actions to an Out.
+// resulting actions to an Output.
 //
 // Leader state is in leader.go, isr.go and quorum.go, follower state in follower.go, and
 // divergence detection in epochs.go.
@@ -39,9 +39,9 @@ var (
 // exactly one Done.
 type Ticket uint64
 
-// Out collects the actions that result from a call. The caller performs them and resets
+// Output collects the actions that result from a call. The caller performs them and resets
 // it.
-type Out struct {
+type Output struct {
 	Done    []Done    // produces that have completed
 	Propose *Proposal // an ISR change to send to the controller, or nil
 }
@@ -193,7 +193,7 @@ func (r *Replica) Epochs() []EpochStart { return r.epochs }
 // A new leader epoch fails all pending produces, since their records may or may not
 // survive and the client must retry. The exception is a leader that stays leader in the
 // next epoch, as when a replica is removed.
-func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, out *Output) {
 	stale := state.LeaderEpoch < r.leaderEpoch || (state.LeaderEpoch == r.leaderEpoch && state.Epoch <= r.partitionEpoch)
 	if stale {
 		return
@@ -222,7 +222,7 @@ func (r *Replica) Assigned(state *PartitionState, n *Node, now clock.Instant, ou
 }
 
 // beginEpoch starts a leader epoch and takes the role that state assigns.
-func (r *Replica) beginEpoch(state *PartitionState, n *Node, now clock.Instant, out *Out) {
+func (r *Replica) beginEpoch(state *PartitionState, n *Node, now clock.Instant, out *Output) {
 	// Pending produces fail unless this replica has led without interruption. If an epoch was skipped,
 	// another replica may have led in it.
 	if r.role != leading || state.Leader != r.leader || state.LeaderEpoch > r.leaderEpoch+1 {
@@ -244,7 +244,7 @@ func (r *Replica) beginEpoch(state *PartitionState, n *Node, now clock.Instant, 
 
 // Resign makes the replica neither leader nor follower, and fails its pending produces
 // with err.
-func (r *Replica) Resign(err error, out *Out) {
+func (r *Replica) Resign(err error, out *Output) {
 	r.role, r.leader = leaderless, metadata.NoNode
 	r.leaderState, r.followerState = nil, nil
 	r.failPending(0, err, out)

@@ -39,7 +39,7 @@ func TestStories(t *testing.T) {
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.sb.Reset()
-			var out Out
+			var out Output
 			s.command(d, &out)
 			for _, done := range out.Done {
 				fmt.Fprintf(&s.sb, "done ticket=%d base=%d err=%v\n", done.Ticket, done.Base, done.Err)
@@ -61,7 +61,7 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func (s *script) command(d *datadriven.TestData, out *Out) {
+func (s *script) command(d *datadriven.TestData, out *Output) {
 	r := s.r
 	switch d.Cmd {
 	case "new":
@@ -138,7 +138,7 @@ func (s *script) command(d *datadriven.TestData, out *Out) {
 }
 
 // replication runs the commands that model messages between replicas.
-func (s *script) replication(d *datadriven.TestData, out *Out) {
+func (s *script) replication(d *datadriven.TestData, out *Output) {
 	r := s.r
 	switch d.Cmd {
 	case "report":
@@ -247,7 +247,7 @@ func (s *script) nodes(d *datadriven.TestData, name, def string) (ids []metadata
 }
 
 func TestRejectingAVisibleAppendPanics(t *testing.T) {
-	fails := func(what string, f func(r *Replica, out *Out)) {
+	fails := func(what string, f func(r *Replica, out *Output)) {
 		defer func() {
 			recovered := recover()
 			failure, ok := recovered.(*assert.Failure)
@@ -258,7 +258,7 @@ func TestRejectingAVisibleAppendPanics(t *testing.T) {
 				t.Errorf("the assertion %q failed, want %q", failure.What, what)
 			}
 		}()
-		r, out := New(0, 0, 0, nil), Out{}
+		r, out := New(0, 0, 0, nil), Output{}
 		n := Node{Self: 1}
 		r.Assigned(&PartitionState{Leader: 1, Replicas: []metadata.NodeID{1, 2}, ISR: []metadata.NodeID{1, 2}, MinISR: 1}, &n, 0, &out)
 		for range 2 {
@@ -269,11 +269,11 @@ func TestRejectingAVisibleAppendPanics(t *testing.T) {
 		f(r, &out)
 	}
 	refused := errors.New("disk full")
-	fails("replica: rejected append was already visible to followers", func(r *Replica, out *Out) {
+	fails("replica: rejected append was already visible to followers", func(r *Replica, out *Output) {
 		r.MakeVisible(1)
 		r.AppendFailed(refused, 0, out)
 	})
-	fails("replica: append visible to followers is not in flight or will be rejected", func(r *Replica, out *Out) {
+	fails("replica: append visible to followers is not in flight or will be rejected", func(r *Replica, out *Output) {
 		r.AppendFailed(refused, 0, out)
 		r.MakeVisible(2)
 	})

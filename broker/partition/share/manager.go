@@ -34,10 +34,10 @@ type Config struct {
 	Authorize func(client wire.RequestContext, key kmsg.Key, group, topic string) error
 }
 
-// Out is the output of a Manager.
-type Out struct {
+// Output is the output of a Manager.
+type Output struct {
 	Replies      []wire.Reply
-	Lines        []component.Line
+	LogEntries   []component.LogEntry
 	Calls        []Call           // each result goes to HandleResponse
 	Jobs         []job.Job        // each result goes to JobDone
 	Confirm      []TopicPartition // for partition.Table.Confirm, whose results go to LeadershipConfirmed
@@ -69,7 +69,7 @@ type ReadFailure struct {
 // Manager holds the share partitions and share sessions of one broker.
 type Manager struct {
 	cfg      Config
-	at       component.Moment // of the current event
+	at       component.EventTime // of the current event
 	image    metadata.Image
 	broker   metadata.BrokerConfig
 	configs  map[string]*groupConfig // a cache, by group
@@ -90,7 +90,7 @@ type Manager struct {
 	lastSeq uint64
 
 	hasWork bool // Flush has something to do or to return
-	out     Out
+	out     Output
 	stats   Stats
 }
 
@@ -132,7 +132,7 @@ func (m *Manager) SetLeaseEnd(until clock.Instant) { m.leaseEnd = until }
 
 func (m *Manager) hasLease() bool { return m.at.Now < m.leaseEnd }
 
-// LeadershipConfirmed takes the result of an entry of Out.Confirm. Without a lease, fetches wait for such proof that
+// LeadershipConfirmed takes the result of an entry of Output.Confirm. Without a lease, fetches wait for such proof that
 // this broker still leads the partition.
 func (m *Manager) LeadershipConfirmed(c partition.Confirmation) {
 	t, ok := m.image.Topic(c.Topic)
@@ -153,7 +153,7 @@ func (m *Manager) LogChanged(id storage.LogID) {
 }
 
 // HandleRequest handles a ShareFetch or a ShareAcknowledge.
-func (m *Manager) HandleRequest(caller wire.Caller, r *wire.Request, at component.Moment) {
+func (m *Manager) HandleRequest(caller wire.Caller, r *wire.Request, at component.EventTime) {
 	m.at, m.hasWork = at, true
 	m.requests.handle(caller, r)
 }
@@ -166,7 +166,7 @@ func (m *Manager) ConnClosed(conn uint64) { m.sessions.connClosed(conn) }
 func (m *Manager) RetainSessions(conn uint64, now clock.Instant) { m.sessions.retain(conn, now) }
 
 // HandleResponse takes the result of a Call. resp is nil if there was no response.
-func (m *Manager) HandleResponse(seq uint64, resp kmsg.Response, err error, at component.Moment) {
+func (m *Manager) HandleResponse(seq uint64, resp kmsg.Response, err error, at component.EventTime) {
 	m.at, m.hasWork = at, true
 	done := m.calls[seq]
 	delete(m.calls, seq)
@@ -177,7 +177,7 @@ func (m *Manager) HandleResponse(seq uint64, resp kmsg.Response, err error, at c
 }
 
 // JobDone takes the result of a job.
-func (m *Manager) JobDone(res job.Result, at component.Moment) {
+func (m *Manager) JobDone(res job.Result, at component.EventTime) {
 	m.at, m.hasWork = at, true
 	var ticket job.Ticket
 	switch j := res.Job.(type) {
@@ -213,7 +213,7 @@ func (m *Manager) Wake(now clock.Instant) {
 func (m *Manager) HasWork() bool { return m.hasWork }
 
 // Flush advances everything that the inputs have affected, and returns the output.
-func (m *Manager) Flush(at component.Moment) Out {
+func (m *Manager) Flush(at component.EventTime) Output {
 	m.at = at
 	for busy := true; busy; {
 		m.resumer.loadNext()
@@ -222,7 +222,7 @@ func (m *Manager) Flush(at component.Moment) Out {
 		busy = m.requests.runQueued() || m.partitions.advanceTouched() || m.deadLetters.startQueued() || m.persister.sendQueued()
 	}
 	out := m.out
-	m.out, m.hasWork = Out{}, false
+	m.out, m.hasWork = Output{}, false
 	return out
 }
 

@@ -89,7 +89,7 @@ func (h *testHost) apply(records ...metadata.Record) {
 	h.flush()
 }
 
-func (h *testHost) at() component.Moment { return component.Moment{Now: h.now} }
+func (h *testHost) at() component.EventTime { return component.EventTime{Now: h.now} }
 
 func (h *testHost) flush() {
 	for h.m.HasWork() {

@@ -69,7 +69,7 @@ func (m *Manager) leaderLog(p *sharePartition) (partition.LeaderLog, error) {
 
 func (m *Manager) log(level slog.Level, text string, p *sharePartition, attrs ...slog.Attr) {
 	names := []slog.Attr{slog.String("group", p.Group), slog.String("topic", p.topic), slog.Int("partition", int(p.Partition))}
-	m.out.Lines = append(m.out.Lines, component.Line{Level: level, Text: text, Attrs: append(names, attrs...)})
+	m.out.LogEntries = append(m.out.LogEntries, component.LogEntry{Level: level, Text: text, Attrs: append(names, attrs...)})
 }
 
 // partitionSet holds the loaded share partitions. An event that affects one marks it as touched. Manager.Flush later

@@ -1,7 +1,7 @@
 package tier
 
 // This file fills the Reader's caches. A read that misses queues an entry and gets ErrPending (load). The next Flush
-// starts a task for the entry, if memory and the quota allow (startLoads). When the task is done, Out.Loaded tells the
+// starts a task for the entry, if memory and the quota allow (startLoads). When the task is done, Output.Loaded tells the
 // caller to repeat the read.
 //
 // An entry holds one part of an object: a chunk (consecutive batches that are read together), the index of an object's

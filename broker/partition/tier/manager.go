@@ -57,7 +57,7 @@ type LocalLog struct {
 	SpaceLow bool
 	// MetadataRecent says that the topic's Config is up to date, so that its retention settings may be applied.
 	MetadataRecent bool
-	// Held says that the leader serves nothing until Out.Released names it. Chosen says that an operator has elected it
+	// Held says that the leader serves nothing until Output.Released names it. Chosen says that an operator has elected it
 	// although its log does not continue the remote log. See reconcile.go.
 	Held, Chosen bool
 }
@@ -65,8 +65,8 @@ type LocalLog struct {
 // LocalLogFunc returns the local log of a partition if the node serves it as the leader of the given epoch.
 type LocalLogFunc func(id storage.LogID, epoch record.LeaderEpoch, now clock.Instant) (LocalLog, bool)
 
-// Out is the output of Flush.
-type Out struct {
+// Output is the output of Flush.
+type Output struct {
 	// Tasks are for the object store. Each result goes to TaskDone.
 	Tasks []Task
 	// Commit, if it is not empty, is for the active controller. CommitDone must follow.
@@ -83,7 +83,7 @@ type Out struct {
 	Loaded []storage.LogID
 	// ReadFailures has the local logs that an upload could not read.
 	ReadFailures []ReadFailure
-	Lines        []component.Line
+	LogEntries   []component.LogEntry
 }
 
 // LocalStart is the new start offset of a local log.
@@ -127,7 +127,7 @@ type Manager struct {
 	rand     *rand.Rand
 	settings settings
 	image    metadata.Image
-	at       component.Moment
+	at       component.EventTime
 
 	leaders   map[storage.LogID]*leader
 	due       []*leader                // added by leader.touch; the next Flush advances them
@@ -149,7 +149,7 @@ type Manager struct {
 	storeFailures    int64
 
 	stats   Stats
-	out     Out
+	out     Output
 	hasWork bool
 }
 
@@ -273,14 +273,14 @@ func (m *Manager) DeleteBelow(id storage.LogID, start record.Offset) {
 	}
 }
 
-// TaskDone takes the result of one of Out.Tasks.
-func (m *Manager) TaskDone(task Task, output objstore.Output, err error, at component.Moment) {
+// TaskDone takes the result of one of Output.Tasks.
+func (m *Manager) TaskDone(task Task, output objstore.Output, err error, at component.EventTime) {
 	m.at, m.hasWork = at, true
 	task.done(m, output, err)
 }
 
-// CommitDone reports that the request for Out.Commit has ended, with or without a response.
-func (m *Manager) CommitDone(at component.Moment) {
+// CommitDone reports that the request for Output.Commit has ended, with or without a response.
+func (m *Manager) CommitDone(at component.EventTime) {
 	m.at, m.hasWork = at, true
 	m.commits.done()
 }
@@ -294,7 +294,7 @@ func (m *Manager) NextWake() clock.Instant {
 func (m *Manager) HasWork() bool { return m.hasWork }
 
 // Flush advances everything that the inputs or the time have affected, and returns the output.
-func (m *Manager) Flush(at component.Moment) Out {
+func (m *Manager) Flush(at component.EventTime) Output {
 	m.at = at
 	for m.timers.Next() <= at.Now {
 		if l, _ := m.timers.PopDue(at.Now); l.wakeAt <= at.Now {
@@ -316,7 +316,7 @@ func (m *Manager) Flush(at component.Moment) Out {
 	m.claims.advance()
 	m.Reader.startLoads()
 	out := m.out
-	m.out, m.hasWork = Out{}, len(m.due) > 0
+	m.out, m.hasWork = Output{}, len(m.due) > 0
 	return out
 }
 
@@ -353,5 +353,5 @@ func (m *Manager) log(level slog.Level, text string, id storage.LogID, attrs ...
 		name = t.Name
 	}
 	attrs = append([]slog.Attr{slog.String("topic", name), slog.Int("partition", int(id.Partition))}, attrs...)
-	m.out.Lines = append(m.out.Lines, component.Line{Level: level, Text: text, Attrs: attrs})
+	m.out.LogEntries = append(m.out.LogEntries, component.LogEntry{Level: level, Text: text, Attrs: attrs})
 }

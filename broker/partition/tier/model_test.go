@@ -87,8 +87,8 @@ func (h *harness) must(err error) {
 	}
 }
 
-func (h *harness) at() component.Moment {
-	return component.Moment{Now: h.now, Cluster: 1000 + record.Timestamp(time.Duration(h.now).Milliseconds())}
+func (h *harness) at() component.EventTime {
+	return component.EventTime{Now: h.now, Cluster: 1000 + record.Timestamp(time.Duration(h.now).Milliseconds())}
 }
 
 func (h *harness) partition() *metadata.Partition {

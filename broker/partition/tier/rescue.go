@@ -14,7 +14,7 @@ import (
 // The leader's repair finds those by their keys.
 
 // Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end. A failure of the store ends it
-// too, since replication must go on, and is reported in Out.Unseen. It reports false if there is nothing to wait for.
+// too, since replication must go on, and is reported in Output.Unseen. It reports false if there is nothing to wait for.
 func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, local LocalLog) bool {
 	from := max(local.Start, log.Start)
 	if !m.settings.hasStore || from >= min(log.End(), local.View.End()) { // after a crash, the high watermark may be far behind

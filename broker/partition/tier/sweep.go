@@ -220,7 +220,7 @@ func (s *sweeper) failed(err error) {
 		return
 	}
 	s.warnAt = s.m.at.Now.Add(time.Minute) // a hold may cover thousands of objects
-	s.m.out.Lines = append(s.m.out.Lines, component.Line{
+	s.m.out.LogEntries = append(s.m.out.LogEntries, component.LogEntry{
 		Level: slog.LevelWarn, Text: "cannot remove unused objects", Attrs: []slog.Attr{slog.String("err", err.Error())},
 	})
 }

@@ -145,7 +145,7 @@ func (t *uploadTask) damage(region storage.Region, pos int64, what string) error
 	if region.File == nil { // the first batch extends beyond the limit
 		return fmt.Errorf("log %s: %s", storage.LogID(t.partition), what)
 	}
-	return &storage.DamageError{File: region.File.Name(), Pos: pos, What: what}
+	return &storage.CorruptionError{File: region.File.Name(), Pos: pos, What: what}
 }
 
 // epochOf returns the leader epoch of an offset, or NoEpoch if it precedes epochs.

@@ -7,7 +7,7 @@
 // makes the next.
 //
 // A caller that proposes records or starts a linearizable read passes an OperationID of its own choice. The
-// id later appears exactly once in an Out: in Out.Kept after a success, or in Out.Broken after a failure. The
+// id later appears exactly once in an Output: in Output.Completed after a success, or in Output.Failed after a failure. The
 // quorum has its own ids for the same operations, called tickets.
 //
 // Source: KIP-500, KIP-630 (snapshots), KIP-631.
@@ -26,22 +26,22 @@ import (
 )
 
 // OperationID identifies a proposal or read that the caller waits for. The caller chooses the
-// value, which then appears exactly once in Out.Kept or Out.Broken.
+// value, which then appears exactly once in Output.Completed or Output.Failed.
 type OperationID uint64
 
-// Out collects the effects of a call. The caller acts on the fields in order, and resets it.
-type Out struct {
+// Output collects the effects of a call. The caller acts on the fields in order, and resets it.
+type Output struct {
 	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *quorum.Save
 	// Messages go to other nodes. They may be lost.
 	Messages []quorum.Message
 	// Deltas are the changes to the image, oldest first.
 	Deltas []metadata.Delta
-	// Kept are the proposals that have committed and the reads that are confirmed.
-	Kept []Completion
-	// Broken are the proposals and reads that failed, usually because this node lost its
+	// Completed are the proposals that have committed and the reads that are confirmed.
+	Completed []Completion
+	// Failed are the proposals and reads that failed, usually because this node lost its
 	// leadership. The records of such a proposal may or may not commit.
-	Broken []OperationID
+	Failed []OperationID
 	// Leader is set if the leader or the term has changed.
 	Leader *quorum.Leader
 	// Joining are nodes that ask to join the quorum.
@@ -68,7 +68,7 @@ type Completion struct {
 // applied; pending is empty unless this node leads.
 type Log struct {
 	quorum         *quorum.Quorum
-	quorumOut      quorum.Out // the quorum's output, drained after every call
+	quorumOut      quorum.Output // the quorum's output, drained after every call
 	self           metadata.NodeID
 	image          metadata.Image
 	proposedImage  metadata.Image
@@ -92,7 +92,7 @@ type proposal struct {
 
 // New restores a Log from its saved records, oldest first. The log takes a snapshot every
 // snapshotEntries entries or cfg.MaxLogBytes, whichever comes first.
-func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEntries uint64, out *Out) (*Log, error) {
+func New(cfg quorum.Config, rng *rand.Rand, saved [][]byte, snapshotEntries uint64, out *Output) (*Log, error) {
 	l := &Log{
 		self:            metadata.NodeID(cfg.ID),
 		pendingReads:    make(map[quorum.Ticket]OperationID),
@@ -139,7 +139,7 @@ func (l *Log) Leading() bool { return l.quorum.Leading() }
 // Settled reports whether this node has no uncommitted proposals.
 func (l *Log) Settled() bool { return len(l.pending) == 0 }
 
-// Quorum returns the underlying quorum. Methods that take a quorum.Out must be called through
+// Quorum returns the underlying quorum. Methods that take a quorum.Output must be called through
 // the Log.
 func (l *Log) Quorum() *quorum.Quorum { return l.quorum }
 
@@ -147,33 +147,33 @@ func (l *Log) Quorum() *quorum.Quorum { return l.quorum }
 func (l *Log) NextWake() clock.Instant { return l.quorum.NextWake() }
 
 // Wake runs the timers that are due.
-func (l *Log) Wake(now clock.Instant, out *Out) {
+func (l *Log) Wake(now clock.Instant, out *Output) {
 	l.quorum.Woken(now, &l.quorumOut) // runs the quorum's timers
 	l.drainQuorumOutput(out)
 }
 
 // Received handles a message from another node.
-func (l *Log) Received(m quorum.Message, now clock.Instant, out *Out) {
+func (l *Log) Received(m quorum.Message, now clock.Instant, out *Output) {
 	l.quorum.Received(m, now, &l.quorumOut)
 	l.drainQuorumOutput(out)
 }
 
 // Suspect reports that a node's process has probably ended.
-func (l *Log) Suspect(node metadata.NodeID, now clock.Instant, out *Out) {
+func (l *Log) Suspect(node metadata.NodeID, now clock.Instant, out *Output) {
 	l.quorum.Suspect(quorum.NodeID(node), now, &l.quorumOut)
 	l.drainQuorumOutput(out)
 }
 
 // AddVoter proposes to promote an observer once it has caught up. The operation of the next
 // Propose also waits for this proposal.
-func (l *Log) AddVoter(node metadata.NodeID, out *Out) error {
+func (l *Log) AddVoter(node metadata.NodeID, out *Output) error {
 	ticket, err := l.quorum.AddVoter(quorum.NodeID(node), &l.quorumOut)
 	return l.trackMembershipChange(ticket, err, out)
 }
 
 // RemoveVoter proposes to make a voter an observer. The operation of the next Propose also waits
 // for this proposal.
-func (l *Log) RemoveVoter(node metadata.NodeID, out *Out) error {
+func (l *Log) RemoveVoter(node metadata.NodeID, out *Output) error {
 	ticket, err := l.quorum.RemoveVoter(quorum.NodeID(node), &l.quorumOut)
 	return l.trackMembershipChange(ticket, err, out)
 }
@@ -181,27 +181,27 @@ func (l *Log) RemoveVoter(node metadata.NodeID, out *Out) error {
 // RemoveMember works toward removing a node from the quorum, and reports whether it is gone. The caller must repeat
 // the call until then. One call may not suffice because the node is a voter or still active, because another
 // membership change is in progress, or because an earlier incarnation of the node is still a member.
-func (l *Log) RemoveMember(node metadata.NodeID, out *Out) bool {
+func (l *Log) RemoveMember(node metadata.NodeID, out *Output) bool {
 	ticket, err := l.quorum.RemoveObserver(quorum.NodeID(node), &l.quorumOut)
 	err = l.trackMembershipChange(ticket, err, out)
 	return errors.Is(err, quorum.ErrNotMember)
 }
 
 // Stopping reports that this process is about to end.
-func (l *Log) Stopping(now clock.Instant, out *Out) {
+func (l *Log) Stopping(now clock.Instant, out *Output) {
 	l.quorum.Stopping(now, &l.quorumOut)
 	l.drainQuorumOutput(out)
 }
 
 // Resign transfers leadership to another voter, if this node is the leader.
-func (l *Log) Resign(now clock.Instant, out *Out) {
+func (l *Log) Resign(now clock.Instant, out *Output) {
 	l.quorum.Resign(now, &l.quorumOut)
 	l.drainQuorumOutput(out)
 }
 
 // trackMembershipChange records a membership change as pending if the quorum accepted it, and returns
 // err.
-func (l *Log) trackMembershipChange(ticket quorum.Ticket, err error, out *Out) error {
+func (l *Log) trackMembershipChange(ticket quorum.Ticket, err error, out *Output) error {
 	if err == nil && ticket != 0 {
 		l.pending = append(l.pending, proposal{ticket: ticket})
 	}
@@ -210,7 +210,7 @@ func (l *Log) trackMembershipChange(ticket quorum.Ticket, err error, out *Out) e
 }
 
 // Saved reports that the outstanding save is durable.
-func (l *Log) Saved(out *Out) {
+func (l *Log) Saved(out *Output) {
 	l.quorum.Saved(&l.quorumOut)
 	l.drainQuorumOutput(out)
 }
@@ -221,7 +221,7 @@ func (l *Log) SaveFailed(now clock.Instant) { l.quorum.SaveFailed(now) }
 // Propose proposes each batch as one entry, in order, and completes id when the last has committed. If there
 // are no records, id still waits for the earlier proposals, because the caller's decision was based on
 // ProposedImage, which includes them. Only the active controller may propose.
-func (l *Log) Propose(batches [][]metadata.Record, id OperationID, out *Out) {
+func (l *Log) Propose(batches [][]metadata.Record, id OperationID, out *Output) {
 	assert.That(l.Leading(), "metalog: proposal by a node that does not lead")
 	proposed := false
 	for _, records := range batches {
@@ -233,7 +233,7 @@ func (l *Log) Propose(batches [][]metadata.Record, id OperationID, out *Out) {
 		ticket, err := l.quorum.Propose(metadata.Encode(records), &l.quorumOut)
 		if err != nil {
 			// The batches that were proposed before this one may still commit.
-			out.Broken = append(out.Broken, id)
+			out.Failed = append(out.Failed, id)
 			l.drainQuorumOutput(out)
 			return
 		}
@@ -248,19 +248,19 @@ func (l *Log) Propose(batches [][]metadata.Record, id OperationID, out *Out) {
 		newest.operations = append(newest.operations, id)
 	} else {
 		assert.That(!proposed, "metalog: proposal is not pending")
-		out.Kept = append(out.Kept, Completion{id, l.Applied()})
+		out.Completed = append(out.Completed, Completion{id, l.Applied()})
 	}
 	l.drainQuorumOutput(out)
 }
 
 // Read starts a linearizable read. It completes id once a majority has confirmed that this node
 // was still the leader at the time of the call.
-func (l *Log) Read(id OperationID, out *Out) {
+func (l *Log) Read(id OperationID, out *Output) {
 	l.lastReadTicket++
 	l.pendingReads[l.lastReadTicket] = id
 	if err := l.quorum.ReadIndex(l.lastReadTicket, &l.quorumOut); err != nil {
 		delete(l.pendingReads, l.lastReadTicket)
-		out.Broken = append(out.Broken, id)
+		out.Failed = append(out.Failed, id)
 	}
 	l.drainQuorumOutput(out)
 }
@@ -268,9 +268,9 @@ func (l *Log) Read(id OperationID, out *Out) {
 // drainQuorumOutput acts on the quorum's output: it passes on saves and messages, applies what has committed, completes
 // or fails the operations, and takes a snapshot if one is due. It must follow every call that passes
 // l.quorumOut to the quorum.
-func (l *Log) drainQuorumOutput(out *Out) {
+func (l *Log) drainQuorumOutput(out *Output) {
 	output := l.quorumOut
-	l.quorumOut = quorum.Out{}
+	l.quorumOut = quorum.Output{}
 	if output.Save != nil {
 		assert.That(out.Save == nil, "metalog: two saves at once")
 		out.Save = output.Save
@@ -302,10 +302,10 @@ func (l *Log) drainQuorumOutput(out *Out) {
 	l.failProposals(output.Unknown, out)
 	for _, r := range output.Reads {
 		id := l.takeRead(r.Ticket)
-		out.Kept = append(out.Kept, Completion{id, metadata.Offset(r.Index)})
+		out.Completed = append(out.Completed, Completion{id, metadata.Offset(r.Index)})
 	}
 	for _, t := range output.LostReads {
-		out.Broken = append(out.Broken, l.takeRead(t))
+		out.Failed = append(out.Failed, l.takeRead(t))
 	}
 
 	if output.Leader != nil {
@@ -322,7 +322,7 @@ func (l *Log) drainQuorumOutput(out *Out) {
 
 // apply decodes an entry or snapshot, and applies it to the image with applyRecords.
 func (l *Log) apply(applyRecords func(metadata.Image, metadata.Offset, []metadata.Record) (metadata.Image, metadata.Delta, error),
-	index quorum.Index, data []byte, out *Out) {
+	index quorum.Index, data []byte, out *Output) {
 	if l.err != nil {
 		return
 	}
@@ -341,20 +341,20 @@ func (l *Log) apply(applyRecords func(metadata.Image, metadata.Offset, []metadat
 }
 
 // completeProposal completes the operations of a committed proposal.
-func (l *Log) completeProposal(entry quorum.Entry, out *Out) {
+func (l *Log) completeProposal(entry quorum.Entry, out *Output) {
 	assert.That(len(l.pending) > 0 && l.pending[0].ticket == entry.Ticket, "metalog: proposals committed out of order")
 	for _, id := range l.pending[0].operations {
-		out.Kept = append(out.Kept, Completion{id, metadata.Offset(entry.Index)})
+		out.Completed = append(out.Completed, Completion{id, metadata.Offset(entry.Index)})
 	}
 	l.pending = l.pending[1:]
 }
 
 // failProposals fails the operations of proposals that are lost or whose outcome is unknown.
-func (l *Log) failProposals(tickets []quorum.Ticket, out *Out) {
+func (l *Log) failProposals(tickets []quorum.Ticket, out *Output) {
 	for _, ticket := range tickets {
 		for i, p := range l.pending {
 			if p.ticket == ticket {
-				out.Broken = append(out.Broken, p.operations...)
+				out.Failed = append(out.Failed, p.operations...)
 				l.pending = append(l.pending[:i], l.pending[i+1:]...)
 				break
 			}

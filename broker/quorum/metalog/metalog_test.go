@@ -12,7 +12,7 @@ import (
 type soleVoterLog struct {
 	t     *testing.T
 	log   *Log
-	out   Out
+	out   Output
 	saved [][]byte
 }
 
@@ -28,7 +28,7 @@ func open(t *testing.T, saved [][]byte, snapshotEvery uint64) *soleVoterLog {
 	if !l.log.Leading() {
 		t.Fatal("a lone voter does not lead")
 	}
-	l.out = Out{}
+	l.out = Output{}
 	return l
 }
 
@@ -55,26 +55,26 @@ func topic(b byte) []metadata.Record {
 func TestProposalCompletesOnceDurable(t *testing.T) {
 	l := open(t, nil, 1000)
 	l.log.Propose([][]metadata.Record{topic(1)}, 7, &l.out)
-	if len(l.out.Kept) != 0 || l.log.Image().TopicCount() != 0 || l.log.ProposedImage().TopicCount() != 1 {
-		t.Fatalf("before it is durable: kept %v, %d topics, %d to decide on", l.out.Kept, l.log.Image().TopicCount(), l.log.ProposedImage().TopicCount())
+	if len(l.out.Completed) != 0 || l.log.Image().TopicCount() != 0 || l.log.ProposedImage().TopicCount() != 1 {
+		t.Fatalf("before it is durable: kept %v, %d topics, %d to decide on", l.out.Completed, l.log.Image().TopicCount(), l.log.ProposedImage().TopicCount())
 	}
 	// A decision without records waits for the earlier proposals that it may depend on.
 	l.log.Propose(nil, 8, &l.out)
-	if len(l.out.Kept) != 0 {
-		t.Fatalf("kept %v before what came first", l.out.Kept)
+	if len(l.out.Completed) != 0 {
+		t.Fatalf("kept %v before what came first", l.out.Completed)
 	}
 	l.sync()
-	if len(l.out.Kept) != 2 || l.out.Kept[0].Promise != 7 || l.out.Kept[1].Promise != 8 || l.out.Kept[0].Offset != l.log.Applied() {
-		t.Errorf("kept %+v at %d", l.out.Kept, l.log.Applied())
+	if len(l.out.Completed) != 2 || l.out.Completed[0].Promise != 7 || l.out.Completed[1].Promise != 8 || l.out.Completed[0].Offset != l.log.Applied() {
+		t.Errorf("kept %+v at %d", l.out.Completed, l.log.Applied())
 	}
 	if len(l.out.Deltas) != 1 || len(l.out.Deltas[0].Created) != 1 || l.log.Image().TopicCount() != 1 {
 		t.Errorf("deltas %+v", l.out.Deltas)
 	}
-	l.out = Out{}
+	l.out = Output{}
 	l.log.Propose(nil, 9, &l.out)
 	l.log.Read(10, &l.out)
-	if len(l.out.Kept) != 2 {
-		t.Errorf("with nothing to wait for: kept %+v", l.out.Kept)
+	if len(l.out.Completed) != 2 {
+		t.Errorf("with nothing to wait for: kept %+v", l.out.Completed)
 	}
 }
 
@@ -82,8 +82,8 @@ func TestSeveralBatchesAreOnePromise(t *testing.T) {
 	l := open(t, nil, 1000)
 	l.log.Propose([][]metadata.Record{topic(1), nil, topic(2)}, 7, &l.out)
 	l.sync()
-	if len(l.out.Kept) != 1 || l.log.Image().TopicCount() != 2 || !l.log.Settled() {
-		t.Errorf("kept %+v, %d topics", l.out.Kept, l.log.Image().TopicCount())
+	if len(l.out.Completed) != 1 || l.log.Image().TopicCount() != 2 || !l.log.Settled() {
+		t.Errorf("kept %+v, %d topics", l.out.Completed, l.log.Image().TopicCount())
 	}
 }
 
@@ -114,8 +114,8 @@ func TestNothingIsAppliedAfterAFailedEntry(t *testing.T) {
 		l.log.pending = append(l.log.pending, proposal{ticket: ticket})
 		l.log.Propose([][]metadata.Record{topic(2)}, 2, &l.out)
 		l.sync()
-		if l.out.Err == nil || l.log.Image().Hash() != want || len(l.out.Deltas) != 1 || len(l.out.Kept) != 1 {
-			t.Errorf("%s: error %v, %d deltas, completed %v; want an error after the first entry", name, l.out.Err, len(l.out.Deltas), l.out.Kept)
+		if l.out.Err == nil || l.log.Image().Hash() != want || len(l.out.Deltas) != 1 || len(l.out.Completed) != 1 {
+			t.Errorf("%s: error %v, %d deltas, completed %v; want an error after the first entry", name, l.out.Err, len(l.out.Deltas), l.out.Completed)
 		}
 	}
 }

@@ -42,8 +42,8 @@ type Request struct {
 	Body kmsg.Request
 }
 
-// Out collects the effects of a call.
-type Out struct {
+// Output collects the effects of a call.
+type Output struct {
 	Requests []Request
 	// Ready has the checks whose Fetch has ended. Each either has its Err or can run again.
 	Ready []*Check
@@ -77,8 +77,8 @@ func (r *Resolver) NewCheck(topic string, keys, values bool, now clock.Instant) 
 	return &Check{topic: topic, keys: keys, values: values, cached: r.cache.byTopic[topic]}
 }
 
-// Fetch gets the schemas that a run of c has reported as missing. c appears in Out.Ready once, now or later.
-func (r *Resolver) Fetch(c *Check, missing []job.SchemaRef, now clock.Instant, out *Out) {
+// Fetch gets the schemas that a run of c has reported as missing. c appears in Output.Ready once, now or later.
+func (r *Resolver) Fetch(c *Check, missing []job.SchemaRef, now clock.Instant, out *Output) {
 	r.cache.evict(now)
 	c.lookups = len(missing)
 	for _, ref := range missing {
@@ -97,20 +97,20 @@ func (r *Resolver) Fetch(c *Check, missing []job.SchemaRef, now clock.Instant, o
 	}
 }
 
-func (r *Resolver) start(key topicSchema, waiters []*Check, now clock.Instant, out *Out) {
+func (r *Resolver) start(key topicSchema, waiters []*Check, now clock.Instant, out *Output) {
 	p := &pendingLookup{lookup: newLookup(key), deadline: now.Add(lookupTimeout), waiters: waiters}
 	r.pending = append(r.pending, p)
 	r.send(p, out)
 }
 
-func (r *Resolver) send(p *pendingLookup, out *Out) {
+func (r *Resolver) send(p *pendingLookup, out *Output) {
 	r.lastSeq++
 	p.seq = r.lastSeq
 	out.Requests = append(out.Requests, Request{p.seq, p.request.Wrap()})
 }
 
 // HandleResponse takes the response to a Request, or the reason why there is none.
-func (r *Resolver) HandleResponse(seq uint64, resp kmsg.Response, err error, now clock.Instant, out *Out) {
+func (r *Resolver) HandleResponse(seq uint64, resp kmsg.Response, err error, now clock.Instant, out *Output) {
 	i := slices.IndexFunc(r.pending, func(p *pendingLookup) bool { return p.seq == seq })
 	if i < 0 { // the lookup has timed out
 		return
@@ -148,7 +148,7 @@ func (r *Resolver) lookupBytes() (total int) {
 }
 
 // deliver gives each check the result or the error of one of its lookups.
-func deliver(checks []*Check, ref job.SchemaRef, result *resolved, err error, out *Out) {
+func deliver(checks []*Check, ref job.SchemaRef, result *resolved, err error, out *Output) {
 	for _, c := range checks {
 		if c.fetched == nil {
 			c.fetched = schemaSet{}
@@ -170,7 +170,7 @@ func (r *Resolver) NextWake() clock.Instant {
 }
 
 // Expire fails the lookups whose deadline is not after now.
-func (r *Resolver) Expire(now clock.Instant, out *Out) {
+func (r *Resolver) Expire(now clock.Instant, out *Output) {
 	for len(r.pending) > 0 && r.pending[0].deadline <= now {
 		p := r.pending[0]
 		r.pending = slices.Delete(r.pending, 0, 1)

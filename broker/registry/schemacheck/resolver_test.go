@@ -12,7 +12,7 @@ import (
 // A check that joins a lookup in flight must not get a result from before its schema was registered.
 func TestLateCheckRepeatsAFailedLookup(t *testing.T) {
 	r, ref := NewResolver(), job.SchemaRef{ID: 1}
-	var out Out
+	var out Output
 	respond := func(resp rw.Response) {
 		req := out.Requests[len(out.Requests)-1]
 		r.HandleResponse(req.Seq, resp.Wrap(req.Body), nil, 0, &out)
@@ -39,7 +39,7 @@ func TestLateCheckRepeatsAFailedLookup(t *testing.T) {
 
 func TestLookupsAreBounded(t *testing.T) {
 	r := NewResolver()
-	var out Out
+	var out Output
 	for id := range int32(maxLookups + 1) {
 		r.Fetch(r.NewCheck("t", false, true, 0), []job.SchemaRef{{ID: id}}, 0, &out)
 	}
@@ -71,7 +71,7 @@ func TestCacheIsBoundedAndLeavesRunningChecksAlone(t *testing.T) {
 func TestLargeLookupsLeaveRoomForSmallOnes(t *testing.T) {
 	r := NewResolver()
 	fetch := func(id int32, textBytes int) error {
-		var out Out
+		var out Output
 		check := r.NewCheck("t", false, true, 0)
 		r.Fetch(check, []job.SchemaRef{{ID: id}}, 0, &out)
 		resp := rw.Response{Entries: rw.Entries{Schemas: []rw.Schema{{ID: 1, Content: rw.Content{Format: schema.Avro, Text: strings.Repeat(" ", textBytes)}}}}}

@@ -154,13 +154,13 @@ func (s *Router) readWithoutTopic(r wiring.Request) {
 func Lookups(n *wiring.Node) wiring.Hooks {
 	return wiring.Hooks{
 		Flush: func() bool {
-			requests := n.Out.SchemaRequests
-			n.Out.SchemaRequests = nil
+			requests := n.Output.SchemaRequests
+			n.Output.SchemaRequests = nil
 			for _, r := range requests {
 				n.Call(n.ID, r.Seq, wire.Request{Body: r.Body})
 			}
 			return len(requests) > 0
 		},
-		Response: func(r wiring.Response) { n.Table.SchemaResponse(r.Seq, r.Message(), r.Err, n.Moment(), n.Out) },
+		Response: func(r wiring.Response) { n.Table.SchemaResponse(r.Seq, r.Message(), r.Err, n.EventTime(), n.Output) },
 	}
 }

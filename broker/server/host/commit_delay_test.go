@@ -40,9 +40,9 @@ type slowGroup struct {
 	jobs    []job.Job
 }
 
-func (g *slowGroup) Early() []job.Result { return nil }
-func (g *slowGroup) Large() bool         { return false }
-func (g *slowGroup) SyncSegments()       {}
+func (g *slowGroup) UnsyncedResults() []job.Result { return nil }
+func (g *slowGroup) Large() bool                   { return false }
+func (g *slowGroup) SyncSegments()                 {}
 
 func (g *slowGroup) Finish() []job.Result {
 	if j := g.journal; g.number > j.synced {

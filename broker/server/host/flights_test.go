@@ -21,15 +21,15 @@ type blockedGroup struct {
 func (g *blockedGroup) results(early bool) []job.Result {
 	results := run(g.jobs)
 	for i := range results {
-		results[i].Early = early
+		results[i].Unsynced = early
 	}
 	return results
 }
 
-func (g *blockedGroup) Early() []job.Result  { return g.results(true) }
-func (g *blockedGroup) Large() bool          { return g.large }
-func (g *blockedGroup) SyncSegments()        {}
-func (g *blockedGroup) Finish() []job.Result { <-g.release; return g.results(false) }
+func (g *blockedGroup) UnsyncedResults() []job.Result { return g.results(true) }
+func (g *blockedGroup) Large() bool                   { return g.large }
+func (g *blockedGroup) SyncSegments()                 {}
+func (g *blockedGroup) Finish() []job.Result          { <-g.release; return g.results(false) }
 
 // TestEarlyResultsComeBeforeTheSync begins the maximum number of overlapping groups before the
 // first is finished.
@@ -48,7 +48,7 @@ func TestEarlyResultsComeBeforeTheSync(t *testing.T) {
 			no.env.Disk.Submit(job.Truncate{End: 0})
 		case broker.JobDone:
 			end := ev.Job.(job.Truncate).End
-			if !ev.Early {
+			if !ev.Unsynced {
 				order = append(order, fmt.Sprint("done ", end))
 				if done++; done == n {
 					no.env.Stop(nil)
@@ -115,7 +115,7 @@ func whatQueuesUpIsOneGroup(t *testing.T, large bool, most int) {
 				no.env.Disk.Submit(job.Truncate{End: submitted})
 				submitted++
 			case broker.JobDone:
-				if ev.Early {
+				if ev.Unsynced {
 					return
 				}
 				if end := ev.Job.(job.Truncate).End; end != done {

@@ -58,7 +58,7 @@ type Peers interface {
 
 // Config configures a Host.
 type Config struct {
-	// Run executes jobs of one I/O queue (a job.Lane) in order, and returns a result for each. Jobs of
+	// Run executes jobs of one I/O queue (a job.QueueKind) in order, and returns a result for each. Jobs of
 	// job.Reads are passed one at a time, from several goroutines. Every other queue calls Run from a
 	// single goroutine.
 	Run func([]job.Job) []job.Result
@@ -102,10 +102,10 @@ func RunnerOf(h *job.Holder) DirRunner {
 
 // CommitGroup is a commit group that has begun and is not yet durable.
 type CommitGroup interface {
-	Early() []job.Result  // the results that are known before the sync
-	Large() bool          // whether SyncSegments will be slow
-	SyncSegments()        // may run concurrently with other groups
-	Finish() []job.Result // must be called after all earlier groups have finished
+	UnsyncedResults() []job.Result // the results that are known before the sync
+	Large() bool                   // whether SyncSegments will be slow
+	SyncSegments()                 // may run concurrently with other groups
+	Finish() []job.Result          // must be called after all earlier groups have finished
 }
 
 // Host is a running node.

@@ -81,7 +81,7 @@ func TestResultsOfALaneComeBackInOrderAndAJobsGroupWaitsForTheOneBefore(t *testi
 	cfg := config(t)
 	groups, running := 0, false
 	cfg.Run = func(jobs []job.Job) []job.Result {
-		if jobs[0].Lane() == job.Logs {
+		if jobs[0].Queue() == job.Logs {
 			if running {
 				t.Error("two groups of one lane at once")
 			}

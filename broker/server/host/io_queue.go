@@ -4,11 +4,11 @@ package host
 // (Submit), and then hands them to the workers all at once (flush). Each result returns to the loop as an
 // event (postResults).
 //
-// Every job has a job.Lane, which is its class of I/O, such as log writes or background work. Reads run in
-// any order on a shared pool of workers. Every other lane has one ordered queue per data
+// Every job has a job.QueueKind, which is its class of I/O, such as log writes or background work. Reads run in
+// any order on a shared pool of workers. Every other queue kind has one ordered queue per data
 // directory, so that a slow disk does not delay writes to the others.
 //
-// The lane job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
+// The queue job.Logs is pipelined. Its appends are combined into commit groups, which are writes that share
 // one sync. While one group awaits its sync, another worker writes the next. On a slow disk, job.Queue may delay a sync
 // until more appends can share it.
 //
@@ -25,11 +25,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/job"
 )
 
-// ioQueues is the queues of all lanes, with their workers.
+// ioQueues is the queues of all kinds, with their workers.
 type ioQueues struct {
 	host    *Host
 	runners []DirRunner
-	ordered [][job.Reads]*orderedQueue // by directory and lane; job.Reads is the last lane
+	ordered [][job.Reads]*orderedQueue // by directory and queue kind; job.Reads is the last queue kind
 	reads   readQueue
 	workers sync.WaitGroup
 
@@ -38,7 +38,7 @@ type ioQueues struct {
 	pacers  []job.Pacer // by directory
 }
 
-// orderedQueue is the queue of one lane of one data directory. job.Queue decides which of the jobs may run
+// orderedQueue is the queue of one kind of one data directory. job.Queue decides which of the jobs may run
 // next, and this type adds the locking.
 type orderedQueue struct {
 	dir       job.Dir
@@ -72,14 +72,14 @@ func startIO(h *Host) *ioQueues {
 	s.started, s.pacers = time.Now(), make([]job.Pacer, len(s.runners))
 	s.ordered = make([][job.Reads]*orderedQueue, len(s.runners))
 	for dir := range s.runners {
-		// job.Reads is the last lane, so this ranges over all the ordered ones.
-		for lane := range job.Reads {
+		// job.Reads is the last queue kind, so this ranges over all the ordered ones.
+		for queueKind := range job.Reads {
 			q := &orderedQueue{dir: job.Dir(dir), available: 1, lastDone: make(chan struct{})}
 			close(q.lastDone)
 			q.runnable.L, q.changed.L = &q.mu, &q.mu
 			q.delayEnd = time.AfterFunc(0, func() { q.update(q.queue.Resume) })
-			s.ordered[dir][lane] = q
-			s.workers.Go(func() { s.runOrdered(q, lane) })
+			s.ordered[dir][queueKind] = q
+			s.workers.Go(func() { s.runOrdered(q, queueKind) })
 		}
 	}
 	s.reads.nonEmpty.L = &s.reads.mu
@@ -93,12 +93,12 @@ func startIO(h *Host) *ioQueues {
 // workers see it at the next flush. A job may be wrapped with the index of its data directory, which
 // job.Unwrap separates from it.
 func (s *ioQueues) Submit(j job.Job) {
-	if j.Lane() == job.Reads {
+	if j.Queue() == job.Reads {
 		s.reads.submitted = append(s.reads.submitted, j)
 		return
 	}
 	dir, j := job.Unwrap(j)
-	q := s.ordered[dir][j.Lane()]
+	q := s.ordered[dir][j.Queue()]
 	q.submitted = append(q.submitted, j)
 }
 
@@ -191,12 +191,12 @@ func (q *orderedQueue) take() []job.Job {
 
 // runOrdered is a worker of an ordered queue. It takes all queued jobs, and either begins a commit
 // group with the first of them, or runs them all to completion.
-func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
+func (s *ioQueues) runOrdered(q *orderedQueue, queueKind job.QueueKind) {
 	defer s.host.recoverCrash("I/O queue")
 	for jobs := q.take(); jobs != nil; jobs = q.take() {
 		var group CommitGroup
 		var rest []job.Job // the jobs that are not part of the group
-		if begin := s.runners[q.dir].Begin; begin != nil && lane == job.Logs {
+		if begin := s.runners[q.dir].Begin; begin != nil && queueKind == job.Logs {
 			group, rest = begin(jobs)
 		}
 		if group == nil {
@@ -211,8 +211,8 @@ func (s *ioQueues) runOrdered(q *orderedQueue, lane job.Lane) {
 // commit syncs a group that has begun, while another worker may begin the next. The syncs overlap, but each group
 // finishes only after its predecessor. So a queue gets at most one worker more than job.MaxInFlightCommits.
 func (s *ioQueues) commit(q *orderedQueue, group CommitGroup, rest []job.Job) {
-	// An early result tells the node that an append is readable, though not yet durable.
-	s.postResults(q.dir, group.Early())
+	// An unsynced result tells the node that an append is readable, though not yet durable.
+	s.postResults(q.dir, group.UnsyncedResults())
 	previousDone, done := q.lastDone, make(chan struct{})
 	q.lastDone = done
 	defer close(done)

@@ -66,8 +66,8 @@ func TestWhyANodeIsNotReady(t *testing.T) {
 		return s
 	}
 	for _, x := range []struct {
-		status     Status
-		twin, want string
+		status          Status
+		duplicate, want string
 	}{
 		{serving, "", ""},
 		{with(func(s *Status) { s.Leader = metadata.NoNode }), "", leaderless},
@@ -80,7 +80,7 @@ func TestWhyANodeIsNotReady(t *testing.T) {
 		{Status{Phase: "stopping", Leader: 2}, "", "stopping"},
 		{Status{}, "", "starting"},
 	} {
-		if got := notReadyReason(x.status, x.twin); got != x.want {
+		if got := notReadyReason(x.status, x.duplicate); got != x.want {
 			t.Errorf("%+v: %q, want %q", x.status, got, x.want)
 		}
 	}

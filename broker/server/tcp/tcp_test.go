@@ -511,7 +511,7 @@ func TestCopiedBatchWithAnotherBaseOffsetIsNotSent(t *testing.T) {
 	if n, _ := conn.Read(make([]byte, 1)); n > 0 {
 		t.Fatal("the response is sent")
 	}
-	if ev := <-told; !errors.As(ev.RegionError, new(*storage.DamageError)) {
+	if ev := <-told; !errors.As(ev.RegionError, new(*storage.CorruptionError)) {
 		t.Errorf("%v", ev)
 	}
 }

@@ -65,10 +65,10 @@ type LinkConfig struct {
 	MinBackoff, MaxBackoff time.Duration
 	// RefusedBackoff is the delay after a failed handshake.
 	RefusedBackoff time.Duration
-	// TwinBackoff applies to duplicate node ids. It is how long a host waits before it confirms a peer's
+	// DuplicateBackoff applies to duplicate node ids. It is how long a host waits before it confirms a peer's
 	// report that another process uses this node's id. It exceeds the time for which a peer still takes a
 	// dead process for live, so that a node's own predecessor is not reported.
-	TwinBackoff time.Duration
+	DuplicateBackoff time.Duration
 	// MaxOpen is how many calls may await a response; more fail at once.
 	MaxOpen int
 	// MaxQueued is how many bytes of requests may wait to be written. Above it
@@ -82,14 +82,14 @@ type LinkConfig struct {
 // DefaultLinkConfig suits nodes in one data center.
 func DefaultLinkConfig() LinkConfig {
 	return LinkConfig{
-		DialTimeout:    2 * time.Second,
-		CallTimeout:    10 * time.Second,
-		MinBackoff:     20 * time.Millisecond,
-		MaxBackoff:     500 * time.Millisecond,
-		RefusedBackoff: 5 * time.Second,
-		TwinBackoff:    4 * time.Second,
-		MaxOpen:        8 << 10,
-		MaxQueued:      64 << 20,
-		MaxResponse:    math.MaxInt32,
+		DialTimeout:      2 * time.Second,
+		CallTimeout:      10 * time.Second,
+		MinBackoff:       20 * time.Millisecond,
+		MaxBackoff:       500 * time.Millisecond,
+		RefusedBackoff:   5 * time.Second,
+		DuplicateBackoff: 4 * time.Second,
+		MaxOpen:          8 << 10,
+		MaxQueued:        64 << 20,
+		MaxResponse:      math.MaxInt32,
 	}
 }

@@ -56,7 +56,7 @@ func (c *Conn) acceptHello(now clock.Instant) {
 		}
 	default:
 		// Twin tells the peer the address of another process that uses its node id.
-		reply.Twin = c.server.knownPeers.add(c, hello, now)
+		reply.Duplicate = c.server.knownPeers.add(c, hello, now)
 		c.phase = phasePeer
 		c.peer = hello.Node
 		c.endpoint.Unordered = hello.Unordered

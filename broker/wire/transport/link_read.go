@@ -76,7 +76,7 @@ func (l *Link) Step(now clock.Instant) (reply broker.Event, err error) {
 		}
 		l.state, l.upSince, l.incarnation = linkUp, now, hello.Incarnation
 		l.stale = l.stale && l.incarnation != l.successor
-		l.duplicateAddress = hello.Twin // set if the peer knows another process with this node's id
+		l.duplicateAddress = hello.Duplicate // set if the peer knows another process with this node's id
 		l.helloDue = false
 	}
 	if !wire.IsPartial(l.response) {

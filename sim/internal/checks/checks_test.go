@@ -22,6 +22,9 @@ func literals(t *testing.T, folders []string, patterns ...string) (found []strin
 	}
 	for _, folder := range folders {
 		err := filepath.WalkDir(filepath.Join("../../..", folder), func(path string, _ fs.DirEntry, err error) error {
+			if filepath.Base(path) == "scenariofile" { // its function fail reports bad input
+				return filepath.SkipDir
+			}
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}

@@ -278,7 +278,7 @@ func (m *Machine) AssignedDir(image metadata.Image, id storage.LogID) (job.Dir, 
 
 // DiskOf returns the disk that holds a log of the running node.
 func (m *Machine) DiskOf(id storage.LogID) *simdisk.Disk {
-	status, _ := m.Node.Table().Glance(id) // the replica's status
+	status, _ := m.Node.Table().Summary(id) // the replica's status
 	return m.DiskAt(status.Dir)
 }
 

@@ -55,8 +55,8 @@ func (m *Machine) setTimer(d time.Duration, what kernel.EventType, param uint64)
 	m.cluster.Kernel.After(d, m, what, param<<32|m.Generation)
 }
 
-// Happen implements kernel.Handler.
-func (m *Machine) Happen(what kernel.EventType, arg uint64) {
+// HandleEvent implements kernel.Handler.
+func (m *Machine) HandleEvent(what kernel.EventType, arg uint64) {
 	generation := arg & (1<<32 - 1)
 	switch {
 	case generation != m.Generation: // set for an earlier process

@@ -31,7 +31,7 @@ func (m *Machine) isBackground(j job.Job) bool {
 	case job.BeginCheckpoint, job.Roll, job.RaiseStart, job.Swap, job.Split, job.Load, job.SetAside:
 		return true
 	}
-	return j.Lane() == job.Background
+	return j.Queue() == job.Background
 }
 
 // attemptJobs calls run, which runs jobs on a disk. If they are to fail, the disk is full from one of their first writes
@@ -48,7 +48,7 @@ func (m *Machine) attemptJobs(dir job.Dir, jobs []job.Job, run func()) {
 	disk := m.DiskAt(dir)
 	switch _, unlimited := disk.Space(); {
 	case rng == nil:
-	case jobs[0].Lane() == job.Reads:
+	case jobs[0].Queue() == job.Reads:
 		if !m.cluster.Config.AltersFiles() { // in such a run, only one node may take a log for corrupt
 			disk.FailRead(1)
 			defer disk.FailRead(0)

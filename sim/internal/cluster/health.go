@@ -160,7 +160,7 @@ func (m *Machine) HoldsLastCopy() bool {
 }
 
 func (m *Machine) logOffline(id storage.LogID) bool {
-	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Damage != nil })
+	return m.Node != nil && slices.ContainsFunc(m.Node.Table().Status(), func(s partition.Status) bool { return s.Log == id && s.Corruption != nil })
 }
 
 // AnyReplicaOffline reports whether a running node's log of a partition is corrupt.
@@ -195,7 +195,7 @@ func (c *Cluster) TraceState() {
 		for _, s := range m.Node.Table().Status() {
 			trace.Line(m.Name, fmt.Sprintf("%s-%d leads=%t settled=%t in_sync=%t leader=%d epoch=%d start=%d hw=%d disk=%d end=%d corruption=%v lags=%v",
 				s.Topic, s.Log.Partition, s.Leads, s.Settled, s.InSync, s.Leader, s.LeaderEpoch,
-				s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Damage, s.Lags))
+				s.LogStart, s.HighWatermark, s.OnDisk, s.LogEnd, s.Corruption, s.Lags))
 		}
 	}
 }

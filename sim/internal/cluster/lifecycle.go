@@ -152,7 +152,7 @@ func (m *Machine) checkDiskFailure(dir job.Dir, reason error) {
 	var pathErr *fs.PathError
 	c := m.cluster
 	switch {
-	case errors.As(reason, new(*storage.DamageError)):
+	case errors.As(reason, new(*storage.CorruptionError)):
 		c.Count("stopped over damage")
 		// Corruption may stop a node only if it was injected and the cluster cannot repair it.
 		switch {

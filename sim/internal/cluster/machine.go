@@ -169,7 +169,7 @@ func (m *Machine) Serving() bool {
 
 // View returns the running node's view of a log, or the zero view if the log is not open.
 func (m *Machine) View(id storage.LogID) storage.View {
-	status, _ := m.Node.Table().Glance(id)
+	status, _ := m.Node.Table().Summary(id)
 	return status.View
 }
 

@@ -174,7 +174,7 @@ func decisionHost(c *Cluster) replication.DecisionHost {
 			q := c.Machines[node].Node.Quorum()
 			return q != nil && (q.Leading() || q.IsSoleVoter())
 		},
-		FencesItself: func(node int) bool { return c.Machines[node].Node.Table().Unreachable() },
+		FencesItself: func(node int) bool { return c.Machines[node].Node.Table().ShouldSelfFence() },
 	}
 }
 
@@ -189,8 +189,8 @@ func checkerHost(c *Cluster) replication.Host {
 		StartClock:           c.Clocks.startClock,
 		Now:                  func(node int) clock.Instant { return c.Machines[node].Now() },
 		View:                 func(node int, id storage.LogID) storage.View { return c.Machines[node].View(id) },
-		Status: func(node int, id storage.LogID) (partition.Glance, bool) {
-			return c.Machines[node].Node.Table().Glance(id)
+		Status: func(node int, id storage.LogID) (partition.Summary, bool) {
+			return c.Machines[node].Node.Table().Summary(id)
 		},
 		TopicConfig: func(node int, id metadata.TopicID) metadata.TopicConfig { return c.Machines[node].topicConfig(id) },
 		ResolveConfig: func(image metadata.Image, t *metadata.Topic) metadata.TopicConfig {

@@ -12,7 +12,7 @@ import (
 )
 
 // Record makes the cluster record its timeline in f. It must be called before Boot.
-func (c *Cluster) Record(f *timeline.Film, clientHosts int) {
+func (c *Cluster) Record(f *timeline.Timeline, clientHosts int) {
 	maxDelay := time.Duration(c.Config.NetMicros) * time.Microsecond
 	if c.Scenario != nil {
 		maxDelay += c.Scenario.MaxRoundTrip() / 2
@@ -36,7 +36,7 @@ func (c *Cluster) Record(f *timeline.Film, clientHosts int) {
 func (c *Cluster) NewSeparate(name string, seed uint64, cfg swarm.Config) *Cluster {
 	other := New(seed, cfg)
 	if c.Recorder != nil {
-		other.Record(new(timeline.Film), 1)
+		other.Record(new(timeline.Timeline), 1)
 		other.timeline.Seed = c.timeline.Seed
 		other.timeline.Run = timeline.Run{Cluster: name, Voters: int(cfg.Voters)}
 		c.separate = append(c.separate, other)

@@ -50,10 +50,10 @@ func traceEvent(t *kernel.Trace, node string, ev broker.Event) {
 			t.Word(uint64(len(ev.Err.Error())))
 		}
 		event := "done"
-		if ev.Early {
+		if ev.Unsynced {
 			event = "shown" // an append is readable but not yet durable
 		}
-		t.Event(node, event, uint64(ev.Job.Lane()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
+		t.Event(node, event, uint64(ev.Job.Queue()), uint64(ev.View.End())<<1|failed, uint64(ev.Region.Pos)^uint64(ev.Region.Len)<<32)
 	case broker.ObjectDone:
 		if ev.Err != nil {
 			failed = 1

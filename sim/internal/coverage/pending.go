@@ -61,15 +61,15 @@ func Pending(c *cluster.Cluster, topic *metadata.Topic, p *metadata.Partition) (
 	return "", nil
 }
 
-func status(m *cluster.Machine, p *metadata.Partition) (partition.Glance, bool) {
+func status(m *cluster.Machine, p *metadata.Partition) (partition.Summary, bool) {
 	if !m.Serving() {
-		return partition.Glance{}, false
+		return partition.Summary{}, false
 	}
-	return m.Node.Table().Glance(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	return m.Node.Table().Summary(storage.LogID{Topic: p.Topic, Partition: p.Index})
 }
 
 // hasDiverged reports whether a follower's last epoch goes beyond the end of that epoch on the leader.
-func hasDiverged(follower, leader *partition.Glance) bool {
+func hasDiverged(follower, leader *partition.Summary) bool {
 	if len(follower.Epochs) == 0 {
 		return false
 	}

@@ -77,8 +77,8 @@ func Names() []Name {
 	}
 }
 
-// Damage lists the exemptions under which a node's files are not intact.
-func Damage() []Name { return []Name{AlteredFiles, CorruptFile, ReadError, ReplacedDisk} }
+// Corruption lists the exemptions under which a node's files are not intact.
+func Corruption() []Name { return []Name{AlteredFiles, CorruptFile, ReadError, ReplacedDisk} }
 
 // Scope is what an exemption or a check concerns. Node 0 stands for any node, and an empty topic for any partition.
 type Scope struct {

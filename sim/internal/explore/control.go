@@ -154,7 +154,7 @@ func bootstrap(n int, settings []string) (metadata.Image, error) {
 }
 
 // register registers a new process after a crash.
-func (d *decision) register(id metadata.NodeID, newDisk bool, damaged []wire.DamagedLog) {
+func (d *decision) register(id metadata.NodeID, newDisk bool, damaged []wire.CorruptLog) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.IncarnationID, req.LogDirs = int32(id), [16]byte{1}, [][16]byte{{1}}
 	if old, ok := d.image.Broker(id); ok {
@@ -167,17 +167,17 @@ func (d *decision) register(id metadata.NodeID, newDisk bool, damaged []wire.Dam
 	req.Features = []kmsg.BrokerRegistrationRequestFeature{
 		{Name: metadata.FeatureName, MinSupportedVersion: int16(metadata.FloorLevel), MaxSupportedVersion: int16(metadata.NewestLevel)},
 	}
-	wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(damaged))
+	wire.SetTagBytes(&req.UnknownTags, wire.TagCorrupt, wire.EncodeCorrupt(damaged))
 	if code := d.commit(d.RegisterBroker(d.image, req)).(*kmsg.BrokerRegistrationResponse).ErrorCode; code != 0 {
 		panic(wire.ErrorOf(code))
 	}
 }
 
 // heartbeat handles a heartbeat of a broker's latest process, which has applied its own registration and fencing.
-func (d *decision) heartbeat(id metadata.NodeID, damaged []wire.DamagedLog) {
+func (d *decision) heartbeat(id metadata.NodeID, damaged []wire.CorruptLog) {
 	b, _ := d.image.Broker(id)
 	req := &kmsg.BrokerHeartbeatRequest{Version: 1, BrokerID: int32(id), BrokerEpoch: int64(b.Epoch), CurrentMetadataOffset: math.MaxInt64}
-	wire.SetTagBytes(&req.UnknownTags, wire.TagDamaged, wire.EncodeDamaged(damaged))
+	wire.SetTagBytes(&req.UnknownTags, wire.TagCorrupt, wire.EncodeCorrupt(damaged))
 	d.commit(d.Heartbeat(d.image, req))
 }
 
@@ -188,7 +188,7 @@ func (d *decision) receive(m *message, p *metadata.Partition, reports *controlle
 	case proposal:
 		return d.alterPartition(m, p)
 	case damageReport:
-		d.heartbeat(m.from, []wire.DamagedLog{{Topic: p.Topic, Epoch: m.partitionEpoch}})
+		d.heartbeat(m.from, []wire.CorruptLog{{Topic: p.Topic, Epoch: m.partitionEpoch}})
 	case logReport: // as in Office.electByLogComparison
 		reports.Put(m.from, m.brokerEpoch, []controller.CandidateLog{{
 			ID: storage.LogID{Topic: p.Topic}, LeaderEpoch: m.leaderEpoch, LastEpoch: m.last.Epoch, LastEpochStart: m.last.Start,

@@ -75,7 +75,7 @@ func TestALimitIsNoPass(t *testing.T) {
 func TestGlueKnowsEveryField(t *testing.T) {
 	for value, fields := range map[any]int{
 		new(replica.PartitionState): 12, new(replica.Node): 5, new(replica.Broker): 8, new(replica.Report): 6,
-		new(replica.Proposal): 5, new(replica.Out): 2, new(replica.Position): 5, new(controller.CandidateLog): 8,
+		new(replica.Proposal): 5, new(replica.Output): 2, new(replica.Position): 5, new(controller.CandidateLog): 8,
 	} {
 		if typ := reflect.TypeOf(value).Elem(); typ.NumField() != fields {
 			t.Errorf("%v has %d fields, not %d: handle the change in node.go and control.go, then here", typ, typ.NumField(), fields)

@@ -86,7 +86,7 @@ func (l *leases) initial() uint32 {
 		sessions: *controller.NewSessions(controller.NewSessionsConfig(controllerNode, metadata.BrokerConfig{})),
 	}
 	s.sessions.Activate(l.image, now)
-	var out membership.Out
+	var out membership.Output
 	s.member.SetImage(l.image, 0, now, &out)
 	s.member.Recovered(l.broker.Directory, nil, false, now, &out)
 	s.member.SetController(controllerNode, now, &out)
@@ -95,7 +95,7 @@ func (l *leases) initial() uint32 {
 }
 
 // send puts heartbeats into the network. Those beyond the bound are lost.
-func (s *leaseState) send(out *membership.Out) {
+func (s *leaseState) send(out *membership.Output) {
 	for _, call := range out.Calls {
 		if s.sent < leaseHeartbeats {
 			s.sent++
@@ -106,27 +106,27 @@ func (s *leaseState) send(out *membership.Out) {
 
 func (l *leases) successors(id *uint32, steps []step[uint32]) []step[uint32] {
 	from := l.states.values[*id]
-	add := func(possible bool, text string, change func(s *leaseState, out *membership.Out)) {
+	add := func(possible bool, text string, change func(s *leaseState, out *membership.Output)) {
 		if !possible {
 			return
 		}
 		s := l.states.clone(*id)
-		var out membership.Out
+		var out membership.Output
 		v := guard(func() { change(s, &out) })
 		if s.send(&out); v == nil {
 			v = l.check(s)
 		}
 		steps = append(steps, step[uint32]{l.states.intern(s), label{format: text}, v})
 	}
-	add(from.ticks < leaseTicks, "time passes", func(s *leaseState, _ *membership.Out) { s.ticks++ })
-	add(from.sent < leaseHeartbeats, "the broker sends a heartbeat", func(s *leaseState, out *membership.Out) {
+	add(from.ticks < leaseTicks, "time passes", func(s *leaseState, _ *membership.Output) { s.ticks++ })
+	add(from.sent < leaseHeartbeats, "the broker sends a heartbeat", func(s *leaseState, out *membership.Output) {
 		s.member.Wake(l.brokerTime(s), out)
 	})
 	for i, h := range from.heartbeats {
-		add(!h.isResponse && !from.fenced, "the controller responds to a heartbeat", func(s *leaseState, _ *membership.Out) {
+		add(!h.isResponse && !from.fenced, "the controller responds to a heartbeat", func(s *leaseState, _ *membership.Output) {
 			l.respond(s, &s.heartbeats[i])
 		})
-		add(h.isResponse, "a response arrives", func(s *leaseState, out *membership.Out) {
+		add(h.isResponse, "a response arrives", func(s *leaseState, out *membership.Output) {
 			resp := &kmsg.BrokerHeartbeatResponse{IsFenced: h.isFenced}
 			wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, int64(h.readIndex))
 			s.heartbeats = slices.Delete(s.heartbeats, i, i+1)
@@ -134,7 +134,7 @@ func (l *leases) successors(id *uint32, steps []step[uint32]) []step[uint32] {
 		})
 	}
 	// A suspect broker has the shortest timeout.
-	add(!from.fenced, "the controller suspects the broker, and runs its timers", func(s *leaseState, _ *membership.Out) {
+	add(!from.fenced, "the controller suspects the broker, and runs its timers", func(s *leaseState, _ *membership.Output) {
 		sessions := &l.states.clone(*id).sessions
 		sessions.Suspect(l.broker.Node, s.controllerTime())
 		if len(sessions.Expired(l.image, s.controllerTime())) > 0 {
@@ -143,13 +143,13 @@ func (l *leases) successors(id *uint32, steps []step[uint32]) []step[uint32] {
 		}
 	})
 	unchanged := !from.fenced && !from.failedOver && from.committed == 0
-	add(unchanged, "another controller takes over", func(s *leaseState, _ *membership.Out) {
+	add(unchanged, "another controller takes over", func(s *leaseState, _ *membership.Output) {
 		s.failedOver = true
 		s.sessions.Activate(l.image, s.controllerTime())
 	})
 	add(unchanged && from.ticks <= leaseTicks-int(controller.LongestLease/leaseTick), "a metadata change commits",
-		func(s *leaseState, _ *membership.Out) { s.committed, s.changedAt = 1, s.ticks })
-	add(from.applied < from.committed, "the broker applies the change", func(s *leaseState, out *membership.Out) {
+		func(s *leaseState, _ *membership.Output) { s.committed, s.changedAt = 1, s.ticks })
+	add(from.applied < from.committed, "the broker applies the change", func(s *leaseState, out *membership.Output) {
 		s.applied, s.changedAt = s.committed, 0
 		s.member.SetImage(l.image, s.applied, l.brokerTime(s), out)
 	})

@@ -249,9 +249,9 @@ func (c *components) runControl(state *control, in input) (rejectionID messageID
 		if in.arg&registerHost != 0 {
 			d = newDecision(v.image, id)
 		}
-		var damaged []wire.DamagedLog
+		var damaged []wire.CorruptLog
 		if in.arg&registerCorrupt != 0 {
-			damaged = []wire.DamagedLog{{Topic: v.partition.Topic}}
+			damaged = []wire.CorruptLog{{Topic: v.partition.Topic}}
 		}
 		d.register(id, in.arg&registerNewDisk != 0, damaged)
 		if in.arg&registerUnfence != 0 {

@@ -47,7 +47,7 @@ type node struct {
 type process struct {
 	*node
 	env   *view
-	out   replica.Out
+	out   replica.Output
 	reply message
 	acked []acknowledgement
 	// leasesEnded is true if a timeout took at least as long as a lease.
@@ -164,7 +164,7 @@ func (p *process) timeOut(l layout) {
 	r.HandleProposalOutcome(&replica.Proposal{LeaderEpoch: r.Epoch(), Epoch: r.PartitionEpoch()}, replica.ProposalUnanswered, p.shared(), now, &p.out)
 
 	// If the leader would remove a follower sooner than a lease ends, no lease needs to have ended.
-	var early replica.Out
+	var early replica.Output
 	clone(l, p.node, nil).replica.Wake(p.shared(), now.Add(controller.LongestLease-1), &early)
 	p.leasesEnded = early.Propose == nil || !slices.ContainsFunc(p.env.partition.ISR, func(id metadata.NodeID) bool {
 		return !slices.ContainsFunc(early.Propose.ISR, func(m replica.Member) bool { return m.Node == id })

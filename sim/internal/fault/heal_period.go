@@ -46,9 +46,9 @@ func (h *healPeriod) begin(f *occurrence) {
 	f.cluster.Kernel.After(max(healPollInterval, f.planned().For), h, 0, 0)
 }
 
-// Happen implements kernel.Handler. It polls until the cluster has recovered, and then ends the period or
+// HandleEvent implements kernel.Handler. It polls until the cluster has recovered, and then ends the period or
 // marks its outage as due.
-func (h *healPeriod) Happen(kernel.EventType, uint64) {
+func (h *healPeriod) HandleEvent(kernel.EventType, uint64) {
 	f, c := h.fault, h.fault.cluster
 	serving := len(c.Machines) == 1 && c.Machines[0].Serving() || c.AllServing()
 	lasted := c.Kernel.Now().Sub(h.startedAt)

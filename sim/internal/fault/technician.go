@@ -44,8 +44,8 @@ func (in *Injector) StartRepairs() {
 	}
 }
 
-// Happen implements kernel.Handler.
-func (op *operator) Happen(kernel.EventType, uint64) {
+// HandleEvent implements kernel.Handler.
+func (op *operator) HandleEvent(kernel.EventType, uint64) {
 	if !op.cluster.FaultsActive {
 		op.repair()
 	}
@@ -70,7 +70,7 @@ func (op *operator) repair() {
 		// start reads the log again.
 		case m.Node != nil && !m.Corrupted && op.needsRestart(m):
 			c.Count("started again after a read error")
-			m.JustifyRepair("restart the node, which has an offline log", exempt.Node(m.NodeID()), exempt.Damage()...)
+			m.JustifyRepair("restart the node, which has an offline log", exempt.Node(m.NodeID()), exempt.Corruption()...)
 			m.Kill() // the machine starts a new process after a while
 		}
 	}
@@ -88,7 +88,7 @@ func (op *operator) mayReplaceDisk(m *cluster.Machine) bool {
 	return len(c.Machines) > 1 && !c.DataLost() && !m.HoldsLastCopy()
 }
 
-// needsRestart reports whether a node has an offline log (Damage is set) that it cannot copy, because the
+// needsRestart reports whether a node has an offline log (Corruption is set) that it cannot copy, because the
 // partition has no other in-sync replica. There is one exception: a topic that allows unclean elections, on
 // a node whose files a fault has altered. That topic's workload elects another replica instead.
 func (op *operator) needsRestart(m *cluster.Machine) bool {
@@ -97,6 +97,6 @@ func (op *operator) needsRestart(m *cluster.Machine) bool {
 		p, ok := op.cluster.Check.Newest().Partition(s.Log.Topic, s.Log.Partition)
 		lossy := op.cluster.LossyTopics[s.Topic] && op.cluster.Check.WasAltered(m.Index)
 		canBeCopied := ok && slices.ContainsFunc(p.ISR, isOtherNode)
-		return s.Damage != nil && !lossy && !canBeCopied
+		return s.Corruption != nil && !lossy && !canBeCopied
 	})
 }

@@ -61,7 +61,7 @@ func isUnloaded(m *cluster.Machine, p *metadata.Partition) bool {
 		return false
 	}
 	topic, _ := m.Node.Image().TopicByID(p.Topic)
-	status, _ := m.Node.Table().Glance(storage.LogID{Topic: p.Topic, Partition: p.Index})
+	status, _ := m.Node.Table().Summary(storage.LogID{Topic: p.Topic, Partition: p.Index})
 	return metadata.IsInternal(topic.Name) && p.LeaderEpoch > 0 && len(p.ISR) == 1 && status.HighWatermark < status.LogEnd
 }
 
@@ -76,7 +76,7 @@ func (r *run) isBypassed(node metadata.NodeID) bool {
 func (r *run) holdsOnlyCopy(m *cluster.Machine) bool {
 	return m.Node != nil && slices.ContainsFunc(r.partitions, func(p partition) bool {
 		state, _ := cluster.FindPartition(r.Check.Newest(), p.Partition)
-		status, _ := m.Node.Table().Glance(storage.LogID{Topic: state.Topic, Partition: state.Index})
+		status, _ := m.Node.Table().Summary(storage.LogID{Topic: state.Topic, Partition: state.Index})
 		hasUncommitted := p.Acks != -1 && status.HighWatermark < status.LogEnd
 		eligible := slices.Concat(state.ISR, state.ELR)
 		risksUnclean := p.Unclean && len(eligible) < len(state.Replicas) && slices.Contains(eligible, m.NodeID())

@@ -156,8 +156,8 @@ func (r *run) hiddenFrom(name history.Partition) string {
 		return ""
 	}
 	if leader := r.Machine(p.Leader).Node; leader != nil {
-		replica, _ := leader.Table().Glance(storage.LogID{Topic: p.Topic, Partition: p.Index})
-		isLastResort := p.Recovering && replica.Damage != nil && replica.Repairing
+		replica, _ := leader.Table().Summary(storage.LogID{Topic: p.Topic, Partition: p.Index})
+		isLastResort := p.Recovering && replica.Corruption != nil && replica.Repairing
 		if isLastResort || leader.Table().Disk().Full {
 			return ""
 		}

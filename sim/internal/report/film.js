@@ -24,7 +24,7 @@
 // Any of it may be missing. A list goes on where it ended in the part before, in the
 // order of `at`; `again` is what has become known of things that came before. Times are
 // nanoseconds of the simulated world. Hosts, partitions, messages and operations are
-// named by their places in their lists. sim/internal/timeline/film.go says what each field means; what
+// named by their places in their lists. sim/internal/timeline/timeline.go says what each field means; what
 // is 0, false or empty there may be left out.
 //
 // A `cause` is what a node was told when it did something: n is messages[n-1], -n is

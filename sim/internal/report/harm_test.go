@@ -16,30 +16,30 @@ func TestHarmAndMarkedStep(t *testing.T) {
 	replicated := timeline.Replica{Node: 1, Partition: 1, At: 55e5, LogEnd: 1}
 	for _, c := range []struct {
 		name, harm, marked string
-		edit               func(*timeline.Film)
+		edit               func(*timeline.Timeline)
 	}{
-		{"election", "record was lost", "elects n2", func(*timeline.Film) {}},
-		{"truncation", "record was lost", "n2 truncates offset 0", func(f *timeline.Film) {
+		{"election", "record was lost", "elects n2", func(*timeline.Timeline) {}},
+		{"truncation", "record was lost", "n2 truncates offset 0", func(f *timeline.Timeline) {
 			f.Replicas = slices.Insert(f.Replicas, 3, replicated)
 		}},
-		{"the new leader has the record", "outdated end", "responds to Fetch", func(f *timeline.Film) {
+		{"the new leader has the record", "outdated end", "responds to Fetch", func(f *timeline.Timeline) {
 			f.Replicas[4].LogEnd = 1
 			f.Verdict.Check, f.Verdict.Offsets = "no stale reads", []int64{0}
 		}},
-		{"never committed", "two different records", "responds to Fetch", func(f *timeline.Film) {
+		{"never committed", "two different records", "responds to Fetch", func(f *timeline.Timeline) {
 			f.Replicas[3].HighWatermark = 0
 			f.Verdict.Check, f.Verdict.Offsets = "one batch per offset", []int64{0}
 		}},
-		{"anomaly", "stored twice", "responds to Fetch", func(f *timeline.Film) {
+		{"anomaly", "stored twice", "responds to Fetch", func(f *timeline.Timeline) {
 			f.Verdict.Check, f.Verdict.Text = "linearizable", "duplicate log-0: at 0 and 1"
 		}},
-		{"liveness", "progress stopped: n2 did not shut down", "", func(f *timeline.Film) {
+		{"liveness", "progress stopped: n2 did not shut down", "", func(f *timeline.Timeline) {
 			f.Verdict.Check, f.Verdict.Text, f.Verdict.At = checks.Liveness, "n2 did not shut down", 20e6
 		}},
-		{"kind of promise", "storage could fill up", "begins to lead", func(f *timeline.Film) {
+		{"kind of promise", "storage could fill up", "begins to lead", func(f *timeline.Timeline) {
 			f.Verdict.Check, f.Verdict.At, f.Run.DesignCheck = "deletion frees disk space", 10e6, false
 		}},
-		{"unrelated check", "design rule “epochs ascend”", "", func(f *timeline.Film) {
+		{"unrelated check", "design rule “epochs ascend”", "", func(f *timeline.Timeline) {
 			f.Verdict.Check, f.Verdict.At = "epochs ascend", 20e6
 		}},
 	} {

@@ -24,7 +24,7 @@ var files embed.FS
 var scripts = []string{"film.js", "labels.js", "overview.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
 
 // HTML writes a timeline as a self-contained HTML page.
-func HTML(w io.Writer, f *timeline.Film) error {
+func HTML(w io.Writer, f *timeline.Timeline) error {
 	packed, err := encodeTimeline(shown(f))
 	if err != nil {
 		return err
@@ -53,11 +53,11 @@ func readEmbedded(name string) string {
 }
 
 // encodeTimeline encodes a timeline and its summary as gzipped JSON in base64.
-func encodeTimeline(f *timeline.Film) (string, error) {
+func encodeTimeline(f *timeline.Timeline) (string, error) {
 	payload := struct {
-		Film     *timeline.Film `json:"film"`
-		Story    []Chapter      `json:"story"`
-		Overview overview       `json:"overview"`
+		Timeline *timeline.Timeline `json:"film"`
+		Story    []Chapter          `json:"story"`
+		Overview overview           `json:"overview"`
 	}{f, Story(f), newOverview(f)}
 	var b bytes.Buffer
 	compressor := gzip.NewWriter(&b)

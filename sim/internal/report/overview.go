@@ -35,11 +35,11 @@ type fact struct {
 	Value string `json:"value"`
 }
 
-// healPeriod is the name under which Film.Faults lists a pause in the faults. Such an entry is not counted as one.
+// healPeriod is the name under which Timeline.Faults lists a pause in the faults. Such an entry is not counted as one.
 const healPeriod = "respite"
 
 // shown returns the timeline that a report draws: that of the cluster that failed.
-func shown(f *timeline.Film) *timeline.Film {
+func shown(f *timeline.Timeline) *timeline.Timeline {
 	if f.Separate == nil {
 		return f
 	}
@@ -50,7 +50,7 @@ func shown(f *timeline.Film) *timeline.Film {
 	return &separate
 }
 
-func newOverview(f *timeline.Film) overview {
+func newOverview(f *timeline.Timeline) overview {
 	var faults []string
 	for _, fault := range f.Faults {
 		if fault.Name != healPeriod {
@@ -107,7 +107,7 @@ func newOverview(f *timeline.Film) overview {
 }
 
 // scriptedFaults names the stops of nodes and the other actions that a report shows as faults, but no injected fault explains.
-func scriptedFaults(f *timeline.Film) (names []string) {
+func scriptedFaults(f *timeline.Timeline) (names []string) {
 	previous := make([]timeline.State, f.Nodes)
 	for _, l := range f.Lives {
 		interrupts := l.State == timeline.Paused || l.State == timeline.Stopping || l.State == timeline.Down && previous[l.Node] != timeline.Stopping
@@ -124,11 +124,11 @@ func scriptedFaults(f *timeline.Film) (names []string) {
 }
 
 // isInjected reports whether a change of a process is the immediate effect of an injected fault.
-func isInjected(f *timeline.Film, l timeline.ProcessChange) bool {
+func isInjected(f *timeline.Timeline, l timeline.ProcessChange) bool {
 	return slices.ContainsFunc(f.Faults, func(x timeline.Fault) bool { return x.At == l.At && slices.Contains(x.Hosts, l.Node) })
 }
 
-func describePhases(f *timeline.Film, faults int) []string {
+func describePhases(f *timeline.Timeline, faults int) []string {
 	run := &f.Run
 	if run.LoadStart == 0 {
 		return []string{"The run ended before the load began."}
@@ -145,7 +145,7 @@ func describePhases(f *timeline.Film, faults int) []string {
 	return sentences
 }
 
-func describeOperations(f *timeline.Film) []string {
+func describeOperations(f *timeline.Timeline) []string {
 	if len(f.Operations) == 0 {
 		return nil
 	}

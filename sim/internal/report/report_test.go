@@ -13,7 +13,7 @@ import (
 )
 
 // lost is a run in which a follower has cut off what was committed.
-var lost = timeline.Film{
+var lost = timeline.Timeline{
 	Seed: 9, Nodes: 2, Hosts: []string{"n1", "n2", "c0"}, Partitions: []string{"__cluster_metadata-0", "log-0"},
 	Lives: []timeline.ProcessChange{{Node: 0, At: 1e6, State: timeline.Serving}, {Node: 1, At: 2e6, State: timeline.Serving}},
 	Metadata: []timeline.Metadata{
@@ -52,12 +52,12 @@ func TestThePageHoldsTheRunAndNeedsNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var got struct{ Film timeline.Film }
+	var got struct{ Timeline timeline.Timeline }
 	if err := json.NewDecoder(z).Decode(&got); err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(got.Film, lost) {
-		t.Errorf("got %+v\nwant %+v", got.Film, lost)
+	if !reflect.DeepEqual(got.Timeline, lost) {
+		t.Errorf("got %+v\nwant %+v", got.Timeline, lost)
 	}
 	if !strings.Contains(page.String(), "default-src 'none'") {
 		t.Error("a browser may load something for it")

@@ -112,7 +112,7 @@ func (s *story) replicaCell(node int, at clock.Instant) string {
 		return "starting\nhad " + log
 	case process == timeline.Paused || process == timeline.Stopping:
 		view += ", " + string(process)
-	case r.Damage != "":
+	case r.Corruption != "":
 		view += ", offline"
 	}
 	return view + "\n" + log

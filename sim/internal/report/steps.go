@@ -19,7 +19,7 @@ import (
 const (
 	maxSteps    = 25
 	maxRoutine  = 5 // steps of the lowest weight
-	metadataLog = 0 // its index in Film.Partitions
+	metadataLog = 0 // its index in Timeline.Partitions
 )
 
 // The weights of steps. Among equal weights the later step is kept.
@@ -40,7 +40,7 @@ type step struct {
 
 // story is the history of the verdict's partition, up to the verdict.
 type story struct {
-	*timeline.Film
+	*timeline.Timeline
 	partition int
 	name      string
 	metadata  []timeline.Metadata  // of the partition
@@ -52,8 +52,8 @@ type story struct {
 	diagnosis diagnosis
 }
 
-func newStory(f *timeline.Film) *story {
-	s := &story{Film: f, partition: f.Verdict.Partition, name: f.Partitions[f.Verdict.Partition], replicas: make([][]timeline.Replica, f.Nodes)}
+func newStory(f *timeline.Timeline) *story {
+	s := &story{Timeline: f, partition: f.Verdict.Partition, name: f.Partitions[f.Verdict.Partition], replicas: make([][]timeline.Replica, f.Nodes)}
 	for _, m := range f.Metadata {
 		if m.Partition == s.partition && m.At <= f.Verdict.At {
 			s.metadata, s.nodes = append(s.metadata, m), append(s.nodes, m.Replicas...)
@@ -178,7 +178,7 @@ func (s *story) addProcesses() {
 	previous := make([]timeline.State, s.Nodes)
 	for _, l := range s.Lives {
 		switch name := s.Hosts[l.Node]; {
-		case !s.involves(l.Node) || isInjected(s.Film, l):
+		case !s.involves(l.Node) || isInjected(s.Timeline, l):
 		case l.State == timeline.Down:
 			s.add(l.At, turning, statetable.Fault, "%s is down (%s)", name, abridge(l.Text))
 		case l.State == timeline.Paused || l.State == timeline.Stopping:
@@ -344,8 +344,8 @@ func (s *story) replicaChanges(old, r timeline.Replica, add func(int, string, ..
 	if r.LogStart > old.LogStart {
 		add(s.weightOf(old.LogStart, r.LogStart, context), "raises its log start to %d%s", r.LogStart, s.because(r.Cause))
 	}
-	if r.Damage != "" && r.Damage != old.Damage {
-		add(turning, "takes its log offline: %s", abridge(r.Damage))
+	if r.Corruption != "" && r.Corruption != old.Corruption {
+		add(turning, "takes its log offline: %s", abridge(r.Corruption))
 	}
 }
 

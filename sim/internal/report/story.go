@@ -27,7 +27,7 @@ const maxLinearized = 8
 // Story summarizes the timeline of a run. The timeline's verdict is the run's result, and names the most relevant
 // partition. Story lists the steps that matter in the history of that partition. If the clients' history has an
 // anomaly, it also lists the linearization up to it. The last chapter lists every injected fault.
-func Story(f *timeline.Film) []Chapter {
+func Story(f *timeline.Timeline) []Chapter {
 	s := newStory(f)
 	history := Chapter{Title: "History of " + s.name + s.selection()}
 	for _, step := range s.steps {
@@ -49,7 +49,7 @@ func Story(f *timeline.Film) []Chapter {
 // The checker splits the history into windows and linearizes each. In a timeline.Operation, Order is the number of
 // the window, Place the position in that window's linearization, and Point the time at which the operation took
 // effect there. Order and Place count from 1, and are 0 if the operation has none.
-func linearization(f *timeline.Film) Chapter {
+func linearization(f *timeline.Timeline) Chapter {
 	c := Chapter{Title: "Linearizability (Porcupine)"}
 	add := func(at clock.Instant, format string, args ...any) {
 		c.Lines = append(c.Lines, Line{at, fmt.Sprintf(format, args...)})

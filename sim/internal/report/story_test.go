@@ -15,9 +15,9 @@ import (
 var rewrite = flag.Bool("rewrite", false, "regenerate the expected text")
 
 // lostWrite returns a run in which n1 commits a record that n2 lacks, and n2 is then elected. Its check names no offset.
-func lostWrite() *timeline.Film {
+func lostWrite() *timeline.Timeline {
 	both, log := []int{0, 1}, []int{1}
-	return &timeline.Film{
+	return &timeline.Timeline{
 		Seed: 9, Nodes: 2, Hosts: []string{"n1", "n2", "c0"}, Partitions: []string{"__cluster_metadata-0", "log-0", "log-1"},
 		Lives: []timeline.ProcessChange{{Node: 0, At: 8e6, State: timeline.Down, Text: "killed"}},
 		Metadata: []timeline.Metadata{
@@ -88,11 +88,11 @@ func TestManyFaultsDoNotDisplaceTheRecord(t *testing.T) {
 }
 
 func TestReportAgreesWithItsRun(t *testing.T) {
-	for want, edit := range map[string]func(*timeline.Film){
-		"Faults     node down (1)":    func(f *timeline.Film) { f.Faults = nil },
-		"No leader appended offset 7": func(f *timeline.Film) { f.Verdict.Text = "offset 7 was served" },
-		"n1 appended offset 0":        func(f *timeline.Film) { f.Verdict.Text = "at metadata offset 7" },
-		"points to no single record":  func(f *timeline.Film) { f.Replicas = f.Replicas[:3] }, // an append happens to be in flight
+	for want, edit := range map[string]func(*timeline.Timeline){
+		"Faults     node down (1)":    func(f *timeline.Timeline) { f.Faults = nil },
+		"No leader appended offset 7": func(f *timeline.Timeline) { f.Verdict.Text = "offset 7 was served" },
+		"n1 appended offset 0":        func(f *timeline.Timeline) { f.Verdict.Text = "at metadata offset 7" },
+		"points to no single record":  func(f *timeline.Timeline) { f.Replicas = f.Replicas[:3] }, // an append happens to be in flight
 	} {
 		f := lostWrite()
 		edit(f)

@@ -13,7 +13,7 @@ import (
 )
 
 // Text writes a run's verdict, summary, configuration and main events (see Story) as plain text.
-func Text(w io.Writer, f *timeline.Film) error {
+func Text(w io.Writer, f *timeline.Timeline) error {
 	b := bufio.NewWriter(w)
 	f = shown(f)
 	v, o := &f.Verdict, newOverview(f)
@@ -51,7 +51,7 @@ func Text(w io.Writer, f *timeline.Film) error {
 }
 
 // Failure returns a few sentences and a table of the steps that led to a run's failure, as plain text.
-func Failure(f *timeline.Film) string {
+func Failure(f *timeline.Timeline) string {
 	s := newStory(shown(f))
 	return s.headline() + ".\n" + strings.Join(append(s.sentences(), "", s.table().Text()), "\n")
 }

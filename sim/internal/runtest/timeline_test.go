@@ -13,8 +13,8 @@ import (
 )
 
 // add applies a Part to a timeline, as film.js does.
-func add(f *timeline.Film, p timeline.Increment) {
-	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Film)
+func add(f *timeline.Timeline, p timeline.Increment) {
+	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Timeline)
 	places := map[string]reflect.Value{"messages": whole.FieldByName("Messages"), "jobs": whole.FieldByName("Jobs"),
 		"operations": whole.FieldByName("Operations"), "faults": whole.FieldByName("Faults")}
 	for _, a := range p.Again {
@@ -38,13 +38,13 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 	}
 	for seed := range seeds {
 		var reel timeline.Streamer
-		var got timeline.Film
+		var got timeline.Timeline
 		events, parts := 0, 0
 		cfg, _, err := swarm.Options{Size: swarm.Full, Nodes: 3, Duration: time.Second, Faults: "all"}.Config(seed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := sim.Run(plan.Of(seed, cfg), sim.Options{Film: &reel.Film, Visit: func(next clock.Instant) []plan.Fault {
+		r, err := sim.Run(plan.Of(seed, cfg), sim.Options{Timeline: &reel.Timeline, Visit: func(next clock.Instant) []plan.Fault {
 			if events++; events%100 == 0 {
 				parts++
 				add(&got, reel.Next(next))
@@ -55,7 +55,7 @@ func TestPartsAddUpToTheTimeline(t *testing.T) {
 			t.Fatal(err)
 		}
 		add(&got, reel.Next(r.At))
-		whole, sum := reflect.ValueOf(reel.Film), reflect.ValueOf(got)
+		whole, sum := reflect.ValueOf(reel.Timeline), reflect.ValueOf(got)
 		for i := range whole.NumField() {
 			if !reflect.DeepEqual(whole.Field(i).Interface(), sum.Field(i).Interface()) {
 				t.Errorf("seed %d: %s are not the same after %d parts", seed, whole.Type().Field(i).Name, parts)

@@ -17,8 +17,8 @@ func TestZoneFaultsHitTheTargetsZone(t *testing.T) {
 		{Kind: faults[0], At: time.Millisecond, On: 2, For: 100 * time.Millisecond},
 		{Kind: faults[1], At: 800 * time.Millisecond, On: 4, For: 100 * time.Millisecond},
 	}}
-	var timeline timeline.Film
-	r, err := sim.Run(p, sim.Options{Film: &timeline})
+	var timeline timeline.Timeline
+	r, err := sim.Run(p, sim.Options{Timeline: &timeline})
 	if err != nil || r.Verdict != sim.OK {
 		t.Fatalf("error %v: %s", err, r.Explain())
 	}

@@ -20,7 +20,7 @@ import (
 
 type eventFunc func()
 
-func (f eventFunc) Happen(kernel.EventType, uint64) { f() }
+func (f eventFunc) HandleEvent(kernel.EventType, uint64) { f() }
 
 // idleCluster returns a cluster whose main topic has records. prepare runs before it boots.
 func idleCluster(cfg swarm.Config, prepare func(*env)) *env {
@@ -80,7 +80,7 @@ func TestSilentCorruptionMustBeFoundInItsOwnLog(t *testing.T) {
 			}
 		}), 0, 0)
 		silentCorruption(e)
-		wentOffline := len(e.Check.Damage) > 0
+		wentOffline := len(e.Check.Corruption) > 0
 		if e.Counts["silent corruption"] != 1 || e.failure() != test.want || wentOffline != (test.readsIt || test.readsOther) {
 			t.Errorf("%+v: got %q, offline %t, counts %v", test, e.failure(), wentOffline, e.Counts)
 		}

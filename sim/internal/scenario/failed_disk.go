@@ -33,9 +33,9 @@ func failedDisk(e *env) {
 	failingDir := job.Dir(len(dirs) - 1)
 	generation := m.Generation // changes if the process ends
 	// elsewhere lists the node's intact replicas on other disks.
-	var elsewhere []partition.Glance
-	m.Node.Table().Glances(func(replica partition.Glance) {
-		if replica.Dir != failingDir && replica.Damage == nil {
+	var elsewhere []partition.Summary
+	m.Node.Table().Summaries(func(replica partition.Summary) {
+		if replica.Dir != failingDir && replica.Corruption == nil {
 			elsewhere = append(elsewhere, replica)
 		}
 	})
@@ -56,7 +56,7 @@ func failedDisk(e *env) {
 	})
 	requestMove(e, m, moved, failingDir)
 	e.AwaitMoves()
-	if now, _ := m.Node.Table().Glance(moved.Log); now.Dir != failingDir && !e.Failed() {
+	if now, _ := m.Node.Table().Summary(moved.Log); now.Dir != failingDir && !e.Failed() {
 		e.Check.Violate("a requested move completes", "%s-%d on %s", moved.Topic, moved.Log.Partition, m.Name)
 	}
 
@@ -79,7 +79,7 @@ func failedDisk(e *env) {
 
 // checkFailover waits until the metadata has a replica on a failed disk as offline. Its partition must then get
 // another leader, unless that was its only replica.
-func checkFailover(e *env, m *cluster.Machine, replica partition.Glance) {
+func checkFailover(e *env, m *cluster.Machine, replica partition.Summary) {
 	isOffline := func() bool { return e.Check.Newest().Offline(m.NodeID(), partitionOf(e, replica)) }
 	e.Await("the controller does not learn of a failed disk", isOffline)
 	failedOver := func() bool {
@@ -94,7 +94,7 @@ func checkFailover(e *env, m *cluster.Machine, replica partition.Glance) {
 }
 
 // checkUnaffected checks that the process of the given generation still runs, with the replicas open and in sync.
-func checkUnaffected(e *env, m *cluster.Machine, generation uint64, replicas []partition.Glance) {
+func checkUnaffected(e *env, m *cluster.Machine, generation uint64, replicas []partition.Summary) {
 	for _, replica := range replicas {
 		if e.Failed() {
 			break
@@ -107,14 +107,14 @@ func checkUnaffected(e *env, m *cluster.Machine, generation uint64, replicas []p
 	}
 }
 
-// partitionOf returns the newest metadata of a replica's partition. A Glance is the status of a replica.
-func partitionOf(e *env, replica partition.Glance) *metadata.Partition {
+// partitionOf returns the newest metadata of a replica's partition. A Summary is the status of a replica.
+func partitionOf(e *env, replica partition.Summary) *metadata.Partition {
 	p, _ := e.Check.Newest().Partition(replica.Log.Topic, replica.Log.Partition)
 	return p
 }
 
 // requestMove asks a node to move a replica, until it responds.
-func requestMove(e *env, m *cluster.Machine, replica partition.Glance, to job.Dir) {
+func requestMove(e *env, m *cluster.Machine, replica partition.Summary, to job.Dir) {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	req.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{
 		Dir:    cluster.DirPath(to),

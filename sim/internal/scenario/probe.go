@@ -119,7 +119,7 @@ func actualState(e *env) liveness.ActualState {
 		Voters:     e.Machines[0].Voters,
 		Controller: e.ControllerID,
 		Logs: func(n metadata.NodeID) (logs []string) {
-			e.Machine(n).Node.Table().Glances(func(g partition.Glance) {
+			e.Machine(n).Node.Table().Summaries(func(g partition.Summary) {
 				logs = append(logs, fmt.Sprintf("%s-%d %d", g.Topic, g.Log.Partition, g.View.Size()))
 			})
 			return logs

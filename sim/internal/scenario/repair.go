@@ -58,7 +58,7 @@ func awaitsRepair(m *cluster.Machine, id storage.LogID, originals []record.Batch
 	if m.Node == nil {
 		return true
 	}
-	replica, _ := m.Node.Table().Glance(id)
+	replica, _ := m.Node.Table().Summary(id)
 	return replica.Repairing || slices.ContainsFunc(originals, func(b record.Batch) bool {
 		_, stored := storedBatch(m.View(id), b.BaseOffset())
 		return !bytes.Equal(stored, b)

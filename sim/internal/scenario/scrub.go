@@ -88,17 +88,17 @@ func awaitScrub(e *env, m *cluster.Machine, id storage.LogID) (found, offline bo
 			generation, before = m.Generation, partition.Stats{}
 		}
 		table := m.Node.Table()
-		replica, _ := table.Glance(id)
-		found, offline = table.Stats.ScrubCorruptions > before.ScrubCorruptions, replica.Damage != nil
+		replica, _ := table.Summary(id)
+		found, offline = table.Stats.ScrubCorruptions > before.ScrubCorruptions, replica.Corruption != nil
 		return found || offline || table.Stats.ScrubPasses >= before.ScrubPasses+2
 	})
 	return found, offline
 }
 
 // corruptibleReplicas returns the status of a node's intact replicas of the main topic that hold committed records.
-func corruptibleReplicas(table *partition.Table) (candidates []partition.Glance) {
-	table.Glances(func(replica partition.Glance) {
-		if replica.Topic == cluster.MainTopic && replica.Damage == nil && replica.View.Start() < replica.HighWatermark {
+func corruptibleReplicas(table *partition.Table) (candidates []partition.Summary) {
+	table.Summaries(func(replica partition.Summary) {
+		if replica.Topic == cluster.MainTopic && replica.Corruption == nil && replica.View.Start() < replica.HighWatermark {
 			candidates = append(candidates, replica)
 		}
 	})

@@ -95,7 +95,7 @@ func TestShareGroupConsumesAcrossABrokenLink(t *testing.T) {
 			AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{reject}}},
 		})
 		e.await("the dead letter is written", func() bool {
-			status, _ := e.Machine(2).Node.Table().Glance(storage.LogID{Topic: e.topicID(deadLetters)})
+			status, _ := e.Machine(2).Node.Table().Summary(storage.LogID{Topic: e.topicID(deadLetters)})
 			return status.HighWatermark > 0
 		})
 	})

@@ -39,8 +39,8 @@ type defaultClient struct {
 	succeededAt clock.Instant
 }
 
-// Happen implements kernel.Handler, and sends the next request.
-func (c *defaultClient) Happen(kernel.EventType, uint64) {
+// HandleEvent implements kernel.Handler, and sends the next request.
+func (c *defaultClient) HandleEvent(kernel.EventType, uint64) {
 	if c.target == metadata.NoNode {
 		c.lookUp()
 		return

@@ -176,8 +176,8 @@ func (e *env) partition() *metadata.Partition {
 func (e *env) inSync(n node) bool { return slices.Contains(e.partition().ISR, n) }
 
 // replica returns the state of that partition on a running node.
-func (e *env) replica(n node) partition.Glance {
-	status, _ := e.Machine(n).Node.Table().Glance(storage.LogID{Topic: e.partition().Topic})
+func (e *env) replica(n node) partition.Summary {
+	status, _ := e.Machine(n).Node.Table().Summary(storage.LogID{Topic: e.partition().Topic})
 	return status
 }
 

@@ -89,7 +89,7 @@ func TestUncleanElectionDoesNotOutrunARepair(t *testing.T) {
 		m.ReplaceFiles(0, files)
 		e.start(2)
 		e.await("the damaged replica leads", func() bool { return e.partition().Leader == 2 })
-		e.require(e.replica(2).Damage != nil, "the log is not offline")
+		e.require(e.replica(2).Corruption != nil, "the log is not offline")
 		e.start(3)
 		e.RunFor(10 * time.Second)
 		e.requireEqual("the follower's log end", e.replica(3).LogEnd, 2)

@@ -28,7 +28,7 @@ func cutLeaderFromFollowers(e *env) {
 		e.await("the acknowledged record commits", func() bool { return int64(e.replica(leader).HighWatermark) > acknowledged })
 		return
 	}
-	for began := e.Kernel.Now(); !e.Machine(leader).Node.Table().Unreachable(); e.keepWriting(500 * time.Millisecond) {
+	for began := e.Kernel.Now(); !e.Machine(leader).Node.Table().ShouldSelfFence(); e.keepWriting(500 * time.Millisecond) {
 		e.require(e.Kernel.Now().Sub(began) < maxOutage, "the leader does not fence itself")
 	}
 	e.produce(1, message{valueBytes: largeValueBytes}, kerr.NotLeaderForPartition)

@@ -185,7 +185,7 @@ func TestNewLogStartSendsNothingAgain(t *testing.T) {
 		l.stopped = true
 		l.RunFor(3 * time.Second)
 		leader, follower := l.Machine(2).Node.Table(), l.Machine(3).Node.Table()
-		busy, _ := follower.Glance(storage.LogID{Topic: l.partition().Topic, Partition: 1})
+		busy, _ := follower.Summary(storage.LogID{Topic: l.partition().Topic, Partition: 1})
 		l.require(busy.LogStart > 0, "the follower has deleted nothing")
 		l.requireEqual("the bytes sent", leader.Stats.ReplicatedBytesOut, leader.Stats.BytesIn)
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-func playRecorded(s script, f *timeline.Film) *cluster.Cluster {
+func playRecorded(s script, f *timeline.Timeline) *cluster.Cluster {
 	run := cluster.New(1, swarm.Plain())
 	run.Record(f, 1)
 	s.run(run)
@@ -19,14 +19,14 @@ func playRecorded(s script, f *timeline.Film) *cluster.Cluster {
 
 func TestRecordingChangesNoScript(t *testing.T) {
 	for _, s := range scripts {
-		if got, want := playRecorded(s, new(timeline.Film)).Kernel.Trace.Sum(), play(s, 1).Kernel.Trace.Sum(); got != want {
+		if got, want := playRecorded(s, new(timeline.Timeline)).Kernel.Trace.Sum(), play(s, 1).Kernel.Trace.Sum(); got != want {
 			t.Errorf("%s: hash %x, and %x without recording", s.check, got, want)
 		}
 	}
 }
 
 func TestReportShowsTheClusterOfAFailedScript(t *testing.T) {
-	var f timeline.Film
+	var f timeline.Timeline
 	run := playRecorded(script{"a check", func(e *env) {
 		e.boot(3, 1)
 		e.create(topic, 1, 2, 3)

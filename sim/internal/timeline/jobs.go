@@ -11,7 +11,7 @@ import (
 
 // pendingJob is a disk job whose result the node has not received.
 type pendingJob struct {
-	index int // index in Film.Jobs
+	index int // index in Timeline.Jobs
 	key   string
 }
 
@@ -81,8 +81,8 @@ func (c *Recorder) Submit(node int, j job.Job) {
 		}
 	}
 	n := &c.nodes[node]
-	n.jobs = append(n.jobs, pendingJob{len(c.film.Jobs), jobKey(j)})
-	c.film.Jobs = append(c.film.Jobs, entry)
+	n.jobs = append(n.jobs, pendingJob{len(c.timeline.Jobs), jobKey(j)})
+	c.timeline.Jobs = append(c.timeline.Jobs, entry)
 }
 
 // setLog sets the partition and description of a job.
@@ -101,10 +101,10 @@ func (c *Recorder) jobCause(n *nodeState, result *job.Result) Cause {
 		return 0
 	}
 	index := n.jobs[i].index
-	entry := &c.film.Jobs[index]
+	entry := &c.timeline.Jobs[index]
 	// An early result says that an append is readable but not synced. The job stays pending until its
 	// final result.
-	if result.Early {
+	if result.Unsynced {
 		entry.Shown = c.kernel.Now()
 		return -Cause(index + 1)
 	}
@@ -132,7 +132,7 @@ func (c *Recorder) jobCause(n *nodeState, result *job.Result) Cause {
 // shows whether they took effect.
 func (c *Recorder) abandonJobs(n *nodeState) {
 	for _, pending := range n.jobs {
-		entry := &c.film.Jobs[pending.index]
+		entry := &c.timeline.Jobs[pending.index]
 		entry.Until, entry.Error = c.kernel.Now(), "process exited"
 	}
 	n.jobs = nil

@@ -13,7 +13,7 @@ import (
 
 // This file records the network's messages. For each it records a Message, with its delivery outcome (Fate),
 // the request to which it responds (Answers), and the event that made its sender send it (Cause).
-// Answers and Cause refer to Film.Messages[i] as i+1, so that 0 can mean none.
+// Answers and Cause refer to Timeline.Messages[i] as i+1, so that 0 can mean none.
 
 // conn is the recorder's state for one connection. Its arrays are indexed by simnet.Side.
 type conn struct {
@@ -25,13 +25,13 @@ type conn struct {
 
 // messageInTransit is a message that has not arrived completely.
 type messageInTransit struct {
-	message        int // index in Film.Messages
+	message        int // index in Timeline.Messages
 	remainingBytes int
 }
 
 // exchange tracks a request and then its response.
 type exchange struct {
-	// message is the index in Film.Messages of the request, or in conn.responses of the
+	// message is the index in Timeline.Messages of the request, or in conn.responses of the
 	// response.
 	message     int
 	correlation int32
@@ -44,7 +44,7 @@ type exchange struct {
 // Dialed implements simnet.Watcher. It records a new connection.
 func (c *Recorder) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port) {
 	c.conns[id] = &conn{hosts: [2]int{c.cfg.Host(from), c.cfg.Host(to)}}
-	for f := c.film; len(f.Hosts) <= c.cfg.Host(from); {
+	for f := c.timeline; len(f.Hosts) <= c.cfg.Host(from); {
 		f.Hosts = append(f.Hosts, fmt.Sprintf("c%d", len(f.Hosts)-f.Nodes))
 	}
 }
@@ -53,7 +53,7 @@ func (c *Recorder) Dialed(id simnet.ConnID, from, to simnet.Host, _ simnet.Port)
 // sends the requests, and the other side the responses.
 func (c *Recorder) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	conn := c.conns[id]
-	index := len(c.film.Messages)
+	index := len(c.timeline.Messages)
 	m := Message{From: conn.hosts[from], To: conn.hosts[1-from], At: c.kernel.Now(), Bytes: len(p)}
 	frame := p[wire.PrefixSize:]
 	if from == simnet.Dialer {
@@ -61,11 +61,11 @@ func (c *Recorder) Sent(id simnet.ConnID, from simnet.Side, p []byte) {
 	} else {
 		c.responseSent(conn, &m, index, frame)
 	}
-	c.film.Messages = append(c.film.Messages, m)
+	c.timeline.Messages = append(c.timeline.Messages, m)
 	conn.inTransit[from] = append(conn.inTransit[from], messageInTransit{index, len(p)})
 }
 
-// requestSent completes m, which will be Film.Messages[index], from a request's frame, and begins its exchange.
+// requestSent completes m, which will be Timeline.Messages[index], from a request's frame, and begins its exchange.
 func (c *Recorder) requestSent(conn *conn, m *Message, index int, frame []byte) {
 	// The request itself is the cause of its response, unless Reply names a later event.
 	e := exchange{message: index, replyCause: Cause(index + 1)}
@@ -78,7 +78,7 @@ func (c *Recorder) requestSent(conn *conn, m *Message, index int, frame []byte) 
 	conn.requests = append(conn.requests, e)
 }
 
-// responseSent completes m, which will be Film.Messages[index], from a response's frame. It takes the kind and the
+// responseSent completes m, which will be Timeline.Messages[index], from a response's frame. It takes the kind and the
 // cause from the request with the same correlation id.
 func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte) {
 	i := slices.IndexFunc(conn.requests, func(e exchange) bool { return e.correlation == correlationID(frame) })
@@ -92,7 +92,7 @@ func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte)
 		i++
 	}
 	conn.requests = conn.requests[i:]
-	request := &c.film.Messages[e.message]
+	request := &c.timeline.Messages[e.message]
 	m.Kind = request.Kind
 	m.Answers = e.message + 1 // links the response to its request; 0 would mean none
 	m.Cause = e.replyCause
@@ -106,7 +106,7 @@ func (c *Recorder) responseSent(conn *conn, m *Message, index int, frame []byte)
 		}
 	}
 	// The receiver is a node and not a client. Keep the response until ReceivePeerReply looks it up.
-	if m.To < c.film.Nodes {
+	if m.To < c.timeline.Nodes {
 		e.message = index
 		conn.responses = append(conn.responses, e)
 	}
@@ -132,7 +132,7 @@ func (c *Recorder) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 		if first.remainingBytes > 0 {
 			return
 		}
-		m := &c.film.Messages[first.message]
+		m := &c.timeline.Messages[first.message]
 		m.Until, m.Fate = c.kernel.Now(), Arrived
 		if m.Until.Sub(m.At) > c.cfg.MaxDelay {
 			m.Fate = Late
@@ -146,7 +146,7 @@ func (c *Recorder) Arrived(id simnet.ConnID, from simnet.Side, bytes int) {
 func (c *Recorder) Lost(id simnet.ConnID, from simnet.Side) {
 	queue := &c.conns[id].inTransit[from]
 	for _, pending := range *queue {
-		m := &c.film.Messages[pending.message]
+		m := &c.timeline.Messages[pending.message]
 		m.Until, m.Fate = c.kernel.Now(), Lost
 	}
 	*queue = nil

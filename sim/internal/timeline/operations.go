@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/workloads"
 )
 
-// This file records client operations in the timeline (Film), and links them to their messages
+// This file records client operations in the timeline (Timeline), and links them to their messages
 // and to the results of the linearizability checker.
 //
 // Each operation exists twice: as an Operation in the timeline, and as a history.Operation in the history,
@@ -34,7 +34,7 @@ type recordedWorkload struct {
 	recorder    *Recorder
 	firstClient int
 	hostOf      func(int) int
-	current     map[history.Client]int // each client's latest operation, as an index in Film.Operations
+	current     map[history.Client]int // each client's latest operation, as an index in Timeline.Operations
 }
 
 // Next implements workloads.Workload.
@@ -42,8 +42,8 @@ func (w *recordedWorkload) Next(client history.Client, now history.Time, rng *ra
 	op, ok := w.Workload.Next(client, now, rng)
 	if ok {
 		number := w.firstClient + int(client)
-		w.current[client] = len(w.recorder.film.Operations)
-		w.recorder.film.Operations = append(w.recorder.film.Operations, Operation{Host: w.hostOf(number), Client: number, At: clock.Instant(now)})
+		w.current[client] = len(w.recorder.timeline.Operations)
+		w.recorder.timeline.Operations = append(w.recorder.timeline.Operations, Operation{Host: w.hostOf(number), Client: number, At: clock.Instant(now)})
 		w.record(client, op, now, history.Never, workloads.Result{Outcome: history.Unknown})
 	}
 	return op, ok
@@ -53,7 +53,7 @@ func (w *recordedWorkload) Next(client history.Client, now history.Time, rng *ra
 func (w *recordedWorkload) Done(client history.Client, op workloads.Op, call, ret history.Time, r workloads.Result) {
 	w.Workload.Done(client, op, call, ret, r)
 	w.record(client, op, call, ret, r)
-	o := &w.recorder.film.Operations[w.current[client]]
+	o := &w.recorder.timeline.Operations[w.current[client]]
 	o.Until = w.recorder.kernel.Now()
 	w.recorder.linkMessages(o)
 }
@@ -65,7 +65,7 @@ func (w *recordedWorkload) record(client history.Client, op workloads.Op, call, 
 	workloads.Record(&h, client, op, call, ret, r)
 	index := w.current[client]
 	w.recorder.operationIndex[keyOf(&h.Operations[0])] = index
-	w.recorder.describeOperation(&w.recorder.film.Operations[index], &h.Operations[0])
+	w.recorder.describeOperation(&w.recorder.timeline.Operations[index], &h.Operations[0])
 }
 
 // apisByKind lists the Kafka APIs that implement each kind of operation.
@@ -87,8 +87,8 @@ var apisByKind = map[string][]string{
 // linkMessages sets o.Messages to the requests from its host, and the responses to it, that
 // match its API and partition. Clients on the same host may get each other's messages.
 func (c *Recorder) linkMessages(o *Operation) {
-	for i := len(c.film.Messages) - 1; i >= 0 && c.film.Messages[i].At >= o.At; i-- {
-		m := &c.film.Messages[i]
+	for i := len(c.timeline.Messages) - 1; i >= 0 && c.timeline.Messages[i].At >= o.At; i-- {
+		m := &c.timeline.Messages[i]
 		isResponse := m.Answers > 0
 		sameHost := m.From == o.Host || m.To == o.Host && isResponse
 		sameAPI := slices.Contains(apisByKind[o.Kind], m.Kind)
@@ -197,14 +197,14 @@ func (c *Recorder) RecordLinearization(h *history.History, checked *linearizabil
 	for i, window := range windows {
 		windowNumber := i + 1
 		for _, id := range c.inTimeline(window.IDs) {
-			c.film.Operations[c.operationByID[id]].Order = windowNumber
+			c.timeline.Operations[c.operationByID[id]].Order = windowNumber
 		}
 		linearizedIDs := c.inTimeline(window.Order())
 		// Choose the earliest possible linearization points: each is at or after the operation's call,
 		// and at or after the previous point.
 		at := clock.Instant(0)
 		for position, id := range linearizedIDs {
-			o := &c.film.Operations[c.operationByID[id]]
+			o := &c.timeline.Operations[c.operationByID[id]]
 			at = max(at, o.At)
 			o.Place, o.Point = position+1, at
 		}
@@ -226,7 +226,7 @@ func (c *Recorder) applyFinding(verdict *Verdict, f anomaly.Finding) {
 	}
 	for _, id := range c.inTimeline(f.Operations) {
 		index := c.operationByID[id]
-		o := &c.film.Operations[index]
+		o := &c.timeline.Operations[index]
 		verdict.Operations = append(verdict.Operations, index)
 		verdict.At = max(verdict.At, o.At, o.Until)
 		o.Place = -1

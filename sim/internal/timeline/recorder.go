@@ -15,15 +15,15 @@ import (
 	"github.com/pawlbroker/pawl/sim/simnet"
 )
 
-// Recorder records a simulated run into a Film, the run's timeline. It only observes: a run is the same with and
-// without it. It identifies a node by its index in Film.Hosts, which is the node id minus 1.
+// Recorder records a simulated run into a Timeline, the run's timeline. It only observes: a run is the same with and
+// without it. It identifies a node by its index in Timeline.Hosts, which is the node id minus 1.
 //
 // A nil Recorder records nothing, so callers need not check whether recording is on. The
 // exceptions are Partition, Host and the simnet.Watcher methods, which need a real one.
 type Recorder struct {
-	film   *Film
-	kernel *kernel.Kernel
-	cfg    Config
+	timeline *Timeline
+	kernel   *kernel.Kernel
+	cfg      Config
 
 	partitionIndex map[string]int              // index in timeline.Partitions, by name
 	topics         map[metadata.TopicID]string // every topic that any node has known
@@ -44,7 +44,7 @@ type Recorder struct {
 // Config describes the simulated cluster to a Recorder.
 type Config struct {
 	Nodes, Clients int                   // numbers of broker hosts and client hosts
-	Host           func(simnet.Host) int // returns a host's index in Film.Hosts
+	Host           func(simnet.Host) int // returns a host's index in Timeline.Hosts
 	MaxDelay       time.Duration         // maximum message delay without faults
 }
 
@@ -65,16 +65,16 @@ type NodeView interface {
 	Quorum() *quorum.Quorum
 }
 
-// metadataLog is the index of the metadata log in Film.Partitions.
+// metadataLog is the index of the metadata log in Timeline.Partitions.
 const metadataLog = 0
 
 // New resets f and returns a Recorder that records into it.
-func New(f *Film, k *kernel.Kernel, cfg Config) *Recorder {
+func New(f *Timeline, k *kernel.Kernel, cfg Config) *Recorder {
 	c := &Recorder{
-		film: f, kernel: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
+		timeline: f, kernel: k, cfg: cfg, partitionIndex: map[string]int{}, topics: map[metadata.TopicID]string{},
 		nodes: make([]nodeState, cfg.Nodes), conns: map[simnet.ConnID]*conn{}, operationIndex: map[operationKey]int{}, steppingNode: -1,
 	}
-	*f = Film{Seed: k.Seed(), Nodes: cfg.Nodes}
+	*f = Timeline{Seed: k.Seed(), Nodes: cfg.Nodes}
 	for i := range cfg.Nodes {
 		f.Hosts = append(f.Hosts, fmt.Sprintf("n%d", i+1))
 	}
@@ -85,13 +85,13 @@ func New(f *Film, k *kernel.Kernel, cfg Config) *Recorder {
 	return c
 }
 
-// Partition returns the index of a partition in Film.Partitions, adding it if it is new.
+// Partition returns the index of a partition in Timeline.Partitions, adding it if it is new.
 func (c *Recorder) Partition(name string) int {
 	index, ok := c.partitionIndex[name]
 	if !ok {
-		index = len(c.film.Partitions)
+		index = len(c.timeline.Partitions)
 		c.partitionIndex[name] = index
-		c.film.Partitions = append(c.film.Partitions, name)
+		c.timeline.Partitions = append(c.timeline.Partitions, name)
 	}
 	return index
 }
@@ -107,7 +107,7 @@ func (c *Recorder) groupPartition(name string) int {
 }
 
 // Host returns the name of host i.
-func (c *Recorder) Host(i int) string { return c.film.Hosts[i] }
+func (c *Recorder) Host(i int) string { return c.timeline.Hosts[i] }
 
 // Process records a state change of node i's process, with the reason.
 func (c *Recorder) Process(i int, s State, reason string) {
@@ -115,7 +115,7 @@ func (c *Recorder) Process(i int, s State, reason string) {
 		return
 	}
 	n := &c.nodes[i]
-	c.film.Lives = append(c.film.Lives, ProcessChange{i, c.kernel.Now(), s, reason})
+	c.timeline.Lives = append(c.timeline.Lives, ProcessChange{i, c.kernel.Now(), s, reason})
 	n.state, n.stopping = s, s == Stopping
 	if s == Down {
 		c.abandonJobs(n)
@@ -132,14 +132,14 @@ func (c *Recorder) Disk(i int, used, pending int64) {
 	if n := &c.nodes[i]; n.disk != d {
 		n.disk = d
 		d.At = c.kernel.Now()
-		c.film.Disks = append(c.film.Disks, d)
+		c.timeline.Disks = append(c.timeline.Disks, d)
 	}
 }
 
 // Log records a log line of node i.
 func (c *Recorder) Log(i int, level, text string) {
 	if c != nil {
-		c.film.Lines = append(c.film.Lines, Line{i, c.kernel.Now(), level, text})
+		c.timeline.Lines = append(c.timeline.Lines, Line{i, c.kernel.Now(), level, text})
 	}
 }
 
@@ -189,15 +189,15 @@ func (c *Recorder) Stepped(i int, node NodeView) {
 	c.recordQuorum(i, node)
 	c.recordImage(node.Image())
 	// Glances visits the status of each of the node's open replicas.
-	node.Table().Glances(func(status partition.Glance) {
+	node.Table().Summaries(func(status partition.Summary) {
 		r := Replica{
 			Partition: c.Partition(fmt.Sprintf("%s-%d", status.Topic, status.Log.Partition)), Leads: status.Leads, Epoch: int64(status.LeaderEpoch),
 			LogStart: int64(status.LogStart), HighWatermark: int64(status.HighWatermark), OnDisk: int64(status.OnDisk), LogEnd: int64(status.LogEnd),
 		}
 		epochs := status.Epochs[max(0, len(status.Epochs)-len(r.LastEpochs)):]
 		copy(r.LastEpochs[len(r.LastEpochs)-len(epochs):], epochs)
-		if status.Damage != nil {
-			r.Damage = status.Damage.Error()
+		if status.Corruption != nil {
+			r.Corruption = status.Corruption.Error()
 		}
 		c.recordReplica(i, r)
 	})
@@ -245,7 +245,7 @@ func (c *Recorder) recordReplica(i int, r Replica) bool {
 	}
 	n.replicas[r.Partition] = r
 	r.At, r.Cause = c.kernel.Now(), c.cause
-	c.film.Replicas = append(c.film.Replicas, r)
+	c.timeline.Replicas = append(c.timeline.Replicas, r)
 	return true
 }
 
@@ -304,7 +304,7 @@ func (c *Recorder) recordBrokers(before, after metadata.Image) {
 
 // recordMetadata appends m unless it equals the partition's last entry.
 func (c *Recorder) recordMetadata(m Metadata) {
-	list := c.film.Metadata
+	list := c.timeline.Metadata
 	for i := len(list) - 1; i >= 0; i-- {
 		if previous := list[i]; previous.Partition == m.Partition {
 			if previous.At = m.At; reflect.DeepEqual(previous, m) {
@@ -313,7 +313,7 @@ func (c *Recorder) recordMetadata(m Metadata) {
 			break
 		}
 	}
-	c.film.Metadata = append(list, m)
+	c.timeline.Metadata = append(list, m)
 }
 
 // hostIndexes converts node ids to sorted host indexes.
@@ -330,7 +330,7 @@ func hostIndexes(nodes []metadata.NodeID) []int {
 // SetFaultText add details to it.
 func (c *Recorder) Fault(name string, n uint64, text string) {
 	if c != nil {
-		c.film.Faults = append(c.film.Faults, Fault{Name: name, N: n, At: c.kernel.Now(), Text: text})
+		c.timeline.Faults = append(c.timeline.Faults, Fault{Name: name, N: n, At: c.kernel.Now(), Text: text})
 	}
 }
 
@@ -339,7 +339,7 @@ func (c *Recorder) AddFaultHosts(hosts ...int) {
 	if c == nil {
 		return
 	}
-	f := &c.film.Faults[len(c.film.Faults)-1]
+	f := &c.timeline.Faults[len(c.timeline.Faults)-1]
 	sorted := slices.Sorted(slices.Values(append(f.Hosts, hosts...)))
 	f.Hosts = slices.Compact(sorted)
 }
@@ -347,7 +347,7 @@ func (c *Recorder) AddFaultHosts(hosts ...int) {
 // AddFaultCutOff adds a node to those that the latest fault separates from the rest.
 func (c *Recorder) AddFaultCutOff(node int) {
 	if c != nil {
-		f := &c.film.Faults[len(c.film.Faults)-1]
+		f := &c.timeline.Faults[len(c.timeline.Faults)-1]
 		f.CutOff = append(f.CutOff, node)
 	}
 }
@@ -355,14 +355,14 @@ func (c *Recorder) AddFaultCutOff(node int) {
 // SetFaultEnd sets the end time of the latest fault.
 func (c *Recorder) SetFaultEnd(until clock.Instant) {
 	if c != nil {
-		c.film.Faults[len(c.film.Faults)-1].Until = until
+		c.timeline.Faults[len(c.timeline.Faults)-1].Until = until
 	}
 }
 
 // SetFaultText sets the description of the latest fault.
 func (c *Recorder) SetFaultText(text string) {
 	if c != nil {
-		c.film.Faults[len(c.film.Faults)-1].Text = text
+		c.timeline.Faults[len(c.timeline.Faults)-1].Text = text
 	}
 }
 
@@ -371,8 +371,8 @@ func (c *Recorder) EndFaults() {
 	if c == nil {
 		return
 	}
-	for i := range c.film.Faults {
-		f := &c.film.Faults[i]
+	for i := range c.timeline.Faults {
+		f := &c.timeline.Faults[i]
 		f.Until = min(f.Until, c.kernel.Now())
 	}
 	c.Log(-1, "info", "faults end")

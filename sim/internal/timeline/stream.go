@@ -2,21 +2,21 @@ package timeline
 
 import "github.com/pawlbroker/pawl/broker/clock"
 
-// Streamer streams a timeline in increments while a Recorder records into its Film. The Film's lists only grow,
+// Streamer streams a timeline in increments while a Recorder records into its Timeline. The Timeline's lists only grow,
 // so an increment mostly consists of their new tails. But messages, jobs and operations are open when they
 // are added, and change when they end. A Streamer remembers the open ones, and sends each again once it has
 // ended.
 type Streamer struct {
-	Film Film
-	sent Film // Film as of the previous Increment; gives the lengths of its lists
+	Timeline Timeline
+	sent     Timeline // Film as of the previous Increment; gives the lengths of its lists
 	// The indexes of the entries that were open as of the previous Increment.
 	openMessages, openJobs, openOperations []int
 }
 
 // Increment holds the entries of a timeline that were added or changed since the previous Increment.
-// It shares memory with the Film. film.js in package report reads its JSON form.
+// It shares memory with the Timeline. film.js in package report reads its JSON form.
 type Increment struct {
-	Film
+	Timeline
 	Now     clock.Instant `json:"now"`
 	Again   []Update      `json:"again,omitempty"`   // entries that are sent again, because they have changed
 	Verdict *Verdict      `json:"verdict,omitempty"` // set once the run has ended
@@ -28,8 +28,8 @@ type Update [3]any
 
 // Next returns the changes since the previous call. now is the current simulated time.
 func (r *Streamer) Next(now clock.Instant) Increment {
-	f, sent := &r.Film, &r.sent
-	p := Increment{Now: now, Film: Film{
+	f, sent := &r.Timeline, &r.sent
+	p := Increment{Now: now, Timeline: Timeline{
 		Seed: f.Seed, Nodes: f.Nodes, Hosts: f.Hosts[len(sent.Hosts):], Partitions: f.Partitions[len(sent.Partitions):],
 		Lives: f.Lives[len(sent.Lives):], Metadata: f.Metadata[len(sent.Metadata):], Replicas: f.Replicas[len(sent.Replicas):],
 		Disks: f.Disks[len(sent.Disks):], Jobs: f.Jobs[len(sent.Jobs):], Messages: f.Messages[len(sent.Messages):],

@@ -80,7 +80,7 @@ var fieldFormats = map[string]string{
 
 // summary builds a one-line description of a request or response, as a list of phrases such as "from 7".
 // While it walks the message, topic is the name of the last topic seen, to which the partition numbers
-// that follow belong. partitions collects their indexes in Film.Partitions.
+// that follow belong. partitions collects their indexes in Timeline.Partitions.
 type summary struct {
 	recorder      *Recorder
 	isListOffsets bool // the message is a ListOffsets request

@@ -19,8 +19,8 @@ func (c *Recorder) End(verdict, check, text string, about ...any) {
 		return
 	}
 	// Operations that never returned have not been linked to their messages yet.
-	for i := range c.film.Operations {
-		if o := &c.film.Operations[i]; o.Until == 0 {
+	for i := range c.timeline.Operations {
+		if o := &c.timeline.Operations[i]; o.Until == 0 {
 			c.linkMessages(o)
 		}
 	}
@@ -45,7 +45,7 @@ func (c *Recorder) End(verdict, check, text string, about ...any) {
 			c.applyFinding(&v, about)
 		}
 	}
-	c.film.Verdict = v
+	c.timeline.Verdict = v
 }
 
 // currentCause returns the latest event if it has happened at this instant. An earlier one is unrelated to a
@@ -71,26 +71,26 @@ func (c *Recorder) suspectPartition(v *Verdict) int {
 		}
 	}
 	group, _, _ := strings.Cut(v.Text, ":")
-	for _, m := range slices.Backward(c.film.Messages) {
+	for _, m := range slices.Backward(c.timeline.Messages) {
 		if strings.HasPrefix(m.Text, "group "+group+" ") {
 			return max(c.groupPartition(group), metadataLog)
 		}
 	}
-	if all := c.film.Metadata; len(all) > 0 && all[len(all)-1].At == v.At {
+	if all := c.timeline.Metadata; len(all) > 0 && all[len(all)-1].At == v.At {
 		return all[len(all)-1].Partition
 	}
 	if partitions := c.partitionsOf(v.Cause); len(partitions) > 0 {
 		return partitions[0]
 	}
 	seen := map[int]bool{metadataLog: true}
-	for _, m := range slices.Backward(c.film.Metadata) {
+	for _, m := range slices.Backward(c.timeline.Metadata) {
 		if !seen[m.Partition] && c.isUnsettled(m) {
 			return m.Partition
 		}
 		seen[m.Partition] = true
 	}
-	for _, m := range slices.Backward(c.film.Messages) {
-		if m.From >= c.film.Nodes && !m.IsBackground() {
+	for _, m := range slices.Backward(c.timeline.Messages) {
+		if m.From >= c.timeline.Nodes && !m.IsBackground() {
 			return append(slices.Clone(m.Partitions), metadataLog)[0]
 		}
 	}
@@ -118,18 +118,18 @@ func (m *Message) IsBackground() bool {
 func (c *Recorder) partitionsOf(cause Cause) []int {
 	switch {
 	case cause > 0:
-		return c.film.Messages[cause-1].Partitions
+		return c.timeline.Messages[cause-1].Partitions
 	case cause < 0:
-		return c.film.Jobs[-cause-1].Partitions
+		return c.timeline.Jobs[-cause-1].Partitions
 	}
 	return nil
 }
 
 // busiestPartition returns the partition with the most client appends and reads.
 func (c *Recorder) busiestPartition() int {
-	counts := make([]int, len(c.film.Partitions))
-	for i := range c.film.Operations {
-		o := &c.film.Operations[i]
+	counts := make([]int, len(c.timeline.Partitions))
+	for i := range c.timeline.Operations {
+		o := &c.timeline.Operations[i]
 		if o.Kind == history.Append.String() || o.Kind == history.Read.String() {
 			counts[o.Partition]++
 		}

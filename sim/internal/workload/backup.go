@@ -100,8 +100,8 @@ func (w *backupWorkload) scheduleTurn(rng *rand.Rand) {
 	w.turns.Schedule(kernel.Between(rng, time.Millisecond, cluster.Millis(w.set.Config.Backup.PauseMillis)), w, 0)
 }
 
-// Happen takes a turn, which is one backup. It implements kernel.Handler.
-func (w *backupWorkload) Happen(kernel.EventType, uint64) {
+// HandleEvent takes a turn, which is one backup. It implements kernel.Handler.
+func (w *backupWorkload) HandleEvent(kernel.EventType, uint64) {
 	if w.retired {
 		return
 	}

@@ -44,9 +44,9 @@ type bootstrapProber struct {
 	servers []wire.Peer
 }
 
-// Happen simulates a successful probe of each running bootstrap server, by giving the node an empty
+// HandleEvent simulates a successful probe of each running bootstrap server, by giving the node an empty
 // quorum message with that server's address. It repeats until the node serves or its process ends.
-func (p *bootstrapProber) Happen(_ kernel.EventType, generation uint64) {
+func (p *bootstrapProber) HandleEvent(_ kernel.EventType, generation uint64) {
 	if p.machine.Generation != generation || p.machine.Node == nil || p.machine.Serving() {
 		return
 	}

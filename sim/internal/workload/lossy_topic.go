@@ -51,7 +51,7 @@ func lossyTopic(s *Set) hooks {
 		repair: func() {
 			for i := range int32(lossyPartitions) {
 				if p, ok := s.LossyPartition(i); ok && p.Leader == metadata.NoNode && needsOperator(s, p) {
-					justifyElection(s, s.Machine(p.Replicas[0]), p, "give %s a leader by an unclean election", exempt.Damage()...)
+					justifyElection(s, s.Machine(p.Replicas[0]), p, "give %s a leader by an unclean election", exempt.Corruption()...)
 					s.Lossy.Elect(i)
 				}
 			}
@@ -92,7 +92,7 @@ func newLossyTopic(s *Set) kafka.NewTopic {
 		s.makeUnsynced(t)
 		return t
 	}
-	t.Replication = int16(min(run.LaxReplicas, run.Nodes))
+	t.Replication = int16(min(run.LossyReplicas, run.Nodes))
 	t.Configs["min.insync.replicas"] = "1"
 	if run.LossyTopic() == swarm.UncleanByConfig {
 		t.Configs["unclean.leader.election.enable"] = "true"
@@ -156,7 +156,7 @@ func electLossyReplicas(s *Set, name string, elect func(index int32, node metada
 			switch {
 			case replica.Diverged != "":
 				s.Count("operator: chose between diverged replicas")
-				justifyElection(s, m, p, "choose between the diverged logs of %s", append(exempt.Damage(), exempt.LateReplica)...)
+				justifyElection(s, m, p, "choose between the diverged logs of %s", append(exempt.Corruption(), exempt.LateReplica)...)
 				candidates := [...]metadata.NodeID{m.NodeID(), p.Leader}
 				if !slices.Contains(p.Replicas, m.NodeID()) { // a reassignment has removed it
 					candidates[0] = p.Leader

@@ -12,7 +12,7 @@ import (
 
 func newUnsyncedSet() *Set {
 	cfg := swarm.Plain()
-	cfg.Lax = int64(swarm.Unsynced)
+	cfg.Lossy = int64(swarm.Unsynced)
 	return &Set{Cluster: cluster.New(1, cfg)}
 }
 

@@ -87,9 +87,9 @@ func (u *upgrader) Retire() { u.retired = true }
 // Idle implements backgroundClient.
 func (u *upgrader) Idle() bool { return !u.inFlight }
 
-// Happen is a turn of the operator. While faults are on and an old process remains, it restarts that node two
+// HandleEvent is a turn of the operator. While faults are on and an old process remains, it restarts that node two
 // times in three. Otherwise it asks for the new level, without waiting for the rollout to end.
-func (u *upgrader) Happen(kernel.EventType, uint64) {
+func (u *upgrader) HandleEvent(kernel.EventType, uint64) {
 	if u.retired || u.raisedAt > 0 {
 		return
 	}

@@ -193,7 +193,7 @@ func (s *Set) Started() bool { return s.schedule != nil }
 
 // Turns returns the turns that the clients have taken, as a plan needs them. A turn is one opportunity for a
 // client to start an operation.
-func (s *Set) Turns() []plan.Turn { return s.schedule.Taken }
+func (s *Set) Turns() []plan.Operation { return s.schedule.Taken }
 
 // Repair takes the operator actions that the workloads' topics need to be available.
 func (s *Set) Repair() {

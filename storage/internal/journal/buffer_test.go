@@ -78,7 +78,7 @@ func TestOpenRejectsAnUnsyncedGroupThatChanges(t *testing.T) {
 		clear(g.Records[0])
 		return nil
 	})
-	if _, corrupt := errors.AsType[*vfs.DamageError](err); err == nil || corrupt {
+	if _, corrupt := errors.AsType[*vfs.CorruptionError](err); err == nil || corrupt {
 		t.Errorf("got %v, want an error that is not corruption", err)
 	}
 }

@@ -70,7 +70,7 @@ func must(t testing.TB, err error) {
 
 // damageAt is the file and position that err names.
 func damageAt(err error) string {
-	var d *vfs.DamageError
+	var d *vfs.CorruptionError
 	if !errors.As(err, &d) {
 		return fmt.Sprint(err)
 	}

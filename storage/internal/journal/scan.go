@@ -63,7 +63,7 @@ type End struct {
 
 // Scan calls f with every group of a journal in order, without changing any file. A group's records
 // stay valid after f returns, unless from has a Buffer, but keep their whole file in memory. End.Seq is 0 for a journal
-// without files. Corruption is reported as a *vfs.DamageError.
+// without files. Corruption is reported as a *vfs.CorruptionError.
 func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) {
 	seqs, err := listFiles(fsys, dir)
 	if err != nil {
@@ -87,7 +87,7 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	// from.Seq is still 0 only if the directory has no files.
 	if from.Seq == 0 {
 		if from.Durable > 0 {
-			return End{}, damageError(dir, 1, 0, fmt.Sprintf("journal is missing, though group %d was durable", from.Durable))
+			return End{}, corruptionError(dir, 1, 0, fmt.Sprintf("journal is missing, though group %d was durable", from.Durable))
 		}
 		return end, nil
 	}
@@ -96,12 +96,12 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 		if len(end.unneededFiles) == 0 && from.mayBeNew(from.Seq) {
 			return end, nil // the first file was never created
 		}
-		return End{}, damageError(dir, from.Seq, 0, "journal file is missing")
+		return End{}, corruptionError(dir, from.Seq, 0, "journal file is missing")
 	}
 	for i, seq := range seqs {
 		// The files must be numbered consecutively from from.Seq.
 		if want := from.Seq + Seq(i); seq != want {
-			return End{}, damageError(dir, want, 0, "journal file is missing")
+			return End{}, corruptionError(dir, want, 0, "journal file is missing")
 		}
 		more, err := s.scanFile(seq, i == 0, i == len(seqs)-1)
 		if err != nil {
@@ -114,8 +114,8 @@ func Scan(fsys vfs.FS, dir string, from From, f func(Group) error) (End, error) 
 	return s.end, nil
 }
 
-func damageError(dir string, seq Seq, pos int64, what string) error {
-	return &vfs.DamageError{File: filePath(dir, seq), Pos: pos, What: what}
+func corruptionError(dir string, seq Seq, pos int64, what string) error {
+	return &vfs.CorruptionError{File: filePath(dir, seq), Pos: pos, What: what}
 }
 
 func listFiles(fsys vfs.FS, dir string) ([]Seq, error) {
@@ -158,7 +158,7 @@ func findStartFile(fsys vfs.FS, dir string, seqs []Seq) (Seq, error) {
 	if _, ok, _ := readHeader(fsys, dir, seqs[0]); !ok && len(seqs) == 1 && seqs[0] == 1 {
 		return seqs[0], nil // the creation of the first file was interrupted
 	}
-	return 0, damageError(dir, seqs[0], 0, "no file holds the start of the journal")
+	return 0, corruptionError(dir, seqs[0], 0, "no file holds the start of the journal")
 }
 
 // readHeader returns the number of a file's first group. ok is false if the header is invalid or
@@ -213,13 +213,13 @@ func (s *scanner) scanFile(seq Seq, isFirst, isLast bool) (more bool, err error)
 			s.end.incompleteFile = seq
 			return false, nil
 		}
-		return false, damageError(s.dir, seq, 0, describeBadHeader(buf))
+		return false, corruptionError(s.dir, seq, 0, describeBadHeader(buf))
 	}
 	switch {
 	case isFirst:
 		s.end.Next = firstGroup
 	case s.end.Next != firstGroup:
-		return false, damageError(s.dir, seq, 0, fmt.Sprintf("file starts with group %d, want %d", firstGroup, s.end.Next))
+		return false, corruptionError(s.dir, seq, 0, fmt.Sprintf("file starts with group %d, want %d", firstGroup, s.end.Next))
 	default:
 		s.end.oldFiles = append(s.end.oldFiles, s.end.Seq)
 	}
@@ -342,10 +342,10 @@ func (s *scanner) checkUnsyncedTail(groups []Group) error {
 // is either durable or, unless exact is set, the header of a later group.
 func (s *scanner) checkNextUnsynced(buf []byte, seq Seq, pos int64, durable uint64, exact bool) error {
 	if s.end.Next <= durable {
-		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+		return corruptionError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
 	if !exact && provesSynced(buf[min(pos, int64(len(buf))):], seq, s.end.Next) {
-		return damageError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
+		return corruptionError(s.dir, seq, pos, fmt.Sprintf("group %d was durable and cannot be read", s.end.Next))
 	}
 	return nil
 }

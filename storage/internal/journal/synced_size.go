@@ -72,5 +72,5 @@ func checkSize(file []byte, dir string, seq Seq, pos int64) error {
 	if size >= synced || lostOnlyUnusedSpace {
 		return nil
 	}
-	return damageError(dir, seq, size, fmt.Sprintf("journal file is truncated; %d bytes were synced", synced))
+	return corruptionError(dir, seq, size, fmt.Sprintf("journal file is truncated; %d bytes were synced", synced))
 }

@@ -48,7 +48,7 @@ func TestStories(t *testing.T) {
 		s.c = newRuntime(group.DefaultConfig())
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.sb.Reset()
-			var out coordination.Out
+			var out coordination.Output
 			s.command(d, &out)
 			s.print(&out)
 			return s.sb.String()
@@ -56,11 +56,11 @@ func TestStories(t *testing.T) {
 	})
 }
 
-func (s *story) at() group.Moment {
-	return group.Moment{Now: clock.Instant(s.now), Wall: record.Timestamp(1_000_000 + s.now.Milliseconds())}
+func (s *story) at() group.EventTime {
+	return group.EventTime{Now: clock.Instant(s.now), Wall: record.Timestamp(1_000_000 + s.now.Milliseconds())}
 }
 
-func (s *story) command(d *datadriven.TestData, out *coordination.Out) {
+func (s *story) command(d *datadriven.TestData, out *coordination.Output) {
 	num := func(key string, value int64) int64 {
 		d.MaybeScanArgs(s.t, key, &value)
 		return value
@@ -180,7 +180,7 @@ func (s *story) error(d *datadriven.TestData) error {
 	return errors.New(name)
 }
 
-func (s *story) apply(records []metadata.Record, out *coordination.Out) {
+func (s *story) apply(records []metadata.Record, out *coordination.Output) {
 	next, delta, err := metadata.Apply(s.image, s.image.Offset()+1, records)
 	if err != nil {
 		s.t.Fatal(err)
@@ -189,12 +189,12 @@ func (s *story) apply(records []metadata.Record, out *coordination.Out) {
 	s.c.SetImage(next, delta, s.at(), out)
 }
 
-func (s *story) ask(req kmsg.Request, out *coordination.Out) {
+func (s *story) ask(req kmsg.Request, out *coordination.Output) {
 	s.seq++
 	s.c.HandleRequest(wire.Caller{Conn: 1, Seq: s.seq}, &wire.Request{Body: req, Peer: wire.NoPeer}, s.at(), out)
 }
 
-func (s *story) pass(d time.Duration, out *coordination.Out) {
+func (s *story) pass(d time.Duration, out *coordination.Output) {
 	until := s.now + d
 	for next := s.c.NextWake(); next <= clock.Instant(until); next = s.c.NextWake() {
 		s.now = max(s.now, time.Duration(next))
@@ -204,7 +204,7 @@ func (s *story) pass(d time.Duration, out *coordination.Out) {
 }
 
 // print prints the coordinator's output, and adds its appends to the log.
-func (s *story) print(out *coordination.Out) {
+func (s *story) print(out *coordination.Output) {
 	for _, f := range out.Reads {
 		s.calls["fetch"] = f.Seq
 		fmt.Fprintf(&s.sb, "fetch partition=%d epoch=%d from=%d\n", f.Index, f.Epoch, f.From)
@@ -227,7 +227,7 @@ func (s *story) print(out *coordination.Out) {
 	for _, r := range out.Replies {
 		fmt.Fprintf(&s.sb, "reply %d: %s\n", r.Caller.Seq, said(r.Response.Body))
 	}
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		fmt.Fprintf(&s.sb, "%v: %s %v\n", l.Level, l.Text, l.Attrs)
 	}
 }

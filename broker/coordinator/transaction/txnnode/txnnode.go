@@ -78,11 +78,11 @@ func (c *Component) wake(now clock.Instant) {
 // flush sends the verifications that the partition table has requested.
 func (c *Component) flush() bool {
 	n := c.node
-	requested := n.Out.Verify
+	requested := n.Output.Verify
 	if len(requested) == 0 && !c.verifier.HasQueued() {
 		return false
 	}
-	n.Out.Verify = nil
+	n.Output.Verify = nil
 	for _, v := range requested {
 		c.verify(transaction.Verification{
 			TxnRef: transaction.TxnRef{
@@ -91,7 +91,7 @@ func (c *Component) flush() bool {
 				Add:             v.Add,
 			},
 			Partition: transaction.Partition{Topic: v.Topic, Index: v.Partition},
-			Done:      func(err error) { n.Table.Verified(v.ID, err, n.Moment(), n.Out) },
+			Done:      func(err error) { n.Table.Verified(v.ID, err, n.EventTime(), n.Output) },
 		})
 	}
 	// The local coordinator only sends the calls, each to the coordinator of its transactional id.
@@ -114,7 +114,7 @@ func (c *Component) verify(v transaction.Verification) {
 func (c *Component) writeMarkers(r wiring.Request) {
 	n, fromClient := c.node, r.Peer == wire.NoPeer
 	reply := func(resp kmsg.Response) { n.Reply(r.Caller, resp) }
-	c.markers.Write(r.Body.(*kmsg.WriteTxnMarkersRequest), fromClient, n.Image(), n.Moment(), reply)
+	c.markers.Write(r.Body.(*kmsg.WriteTxnMarkersRequest), fromClient, n.Image(), n.EventTime(), reply)
 }
 
 // Stats returns the coordinator's counters.

@@ -19,7 +19,7 @@ func TestLaggingClusterTimeDoesNotShortenTombstoneRetention(t *testing.T) {
 		{1000, 86_400_000, 31_000},
 		{math.MaxInt64, 145, math.MaxInt64},
 	} {
-		if got := tombstoneMillis(c.retention, local.Moment{Cluster: cluster, Wall: cluster + record.Timestamp(c.lag)}); got != c.want {
+		if got := tombstoneMillis(c.retention, local.EventTime{Cluster: cluster, Wall: cluster + record.Timestamp(c.lag)}); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}
@@ -27,7 +27,7 @@ func TestLaggingClusterTimeDoesNotShortenTombstoneRetention(t *testing.T) {
 
 func TestBackwardClockStepDoesNotShortenTombstoneRetention(t *testing.T) {
 	const before, stepMillis = 1_780_000_000_000, 86_400_000
-	at := local.Moment{Cluster: before - stepMillis, Wall: before - stepMillis, Peak: before}
+	at := local.EventTime{Cluster: before - stepMillis, Wall: before - stepMillis, Peak: before}
 	if got := tombstoneMillis(1000, at); got != 1000+stepMillis {
 		t.Errorf("got %d, want %d", got, 1000+stepMillis)
 	}

@@ -18,7 +18,7 @@ const minStep = 10 * time.Second
 const correctionPeriod = 4 * time.Hour
 
 // clockSteps notices when the cluster time steps forward. The clocks were then behind, and so are the delete horizons
-// that were taken from them. A return to Moment.Peak is no step, because horizons count from there.
+// that were taken from them. A return to EventTime.Peak is no step, because horizons count from there.
 type clockSteps struct {
 	peak        record.Timestamp
 	peakAt      clock.Instant
@@ -26,7 +26,7 @@ type clockSteps struct {
 	steppedTo   record.Timestamp // the time after the latest step, or 0
 }
 
-func (s *clockSteps) observe(at local.Moment) {
+func (s *clockSteps) observe(at local.EventTime) {
 	if at.Peak == 0 || at.Peak == s.peak {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 func TestTombstonesExpireOnAMachineThatSleepsEveryNight(t *testing.T) {
 	const day = 86_400_000
 	var steps clockSteps
-	at := local.Moment{Now: 1, Peak: 1_780_000_000_000}
+	at := local.EventTime{Now: 1, Peak: 1_780_000_000_000}
 	firstMorning := at.Peak + day
 	for range 5 {
 		steps.observe(at)

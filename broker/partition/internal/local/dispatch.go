@@ -14,7 +14,7 @@ import (
 type Component struct {
 	// Wake runs once the time that NextWake returns has come or, with WakeAlways, whenever the table wakes.
 	NextWake   func() clock.Instant
-	Wake       func(Moment, *Out)
+	Wake       func(EventTime, *Output)
 	WakeAlways bool
 	Background bool // the timer stops when the node drains
 
@@ -23,11 +23,11 @@ type Component struct {
 	Done ResultFunc
 
 	Configure func(metadata.BrokerConfig, clock.Instant)
-	Drain     func(Moment, *Out) // ends the work that would delay a shutdown
+	Drain     func(EventTime, *Output) // ends the work that would delay a shutdown
 }
 
 // A ResultFunc takes the result of a job.
-type ResultFunc func(job.Result, Moment, *Out)
+type ResultFunc func(job.Result, EventTime, *Output)
 
 // Dispatcher passes events to the components in the order of their registration, and drains them in reverse.
 type Dispatcher struct {
@@ -75,7 +75,7 @@ func TicketOf(j job.Job) job.Ticket {
 }
 
 // Done delivers a result. That of an unlisted job without a ticket, such as a flush, is dropped.
-func (d *Dispatcher) Done(res job.Result, at Moment, out *Out) {
+func (d *Dispatcher) Done(res job.Result, at EventTime, out *Output) {
 	if listed, ok := d.byType[reflect.TypeOf(res.Job)]; ok {
 		for _, done := range listed {
 			done(res, at, out)
@@ -98,7 +98,7 @@ func (d *Dispatcher) NextWake() clock.Instant {
 }
 
 // Wake runs the timers that are due.
-func (d *Dispatcher) Wake(at Moment, out *Out) {
+func (d *Dispatcher) Wake(at EventTime, out *Output) {
 	for _, c := range d.timers {
 		if c.WakeAlways || at.Now >= c.NextWake() {
 			c.Wake(at, out)
@@ -116,7 +116,7 @@ func (d *Dispatcher) Configure(cfg metadata.BrokerConfig, now clock.Instant) {
 }
 
 // Drain begins the shutdown. Job results are still delivered.
-func (d *Dispatcher) Drain(at Moment, out *Out) {
+func (d *Dispatcher) Drain(at EventTime, out *Output) {
 	d.Draining = true
 	d.timers = slices.DeleteFunc(d.timers, func(c *Component) bool { return c.Background })
 	for _, c := range slices.Backward(d.components) {

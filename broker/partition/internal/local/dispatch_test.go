@@ -13,10 +13,10 @@ func TestDispatcherRoutesEventsInOrder(t *testing.T) {
 	d := &NewCatalog(replica.Node{}, 0, nil).Events
 	var calls []string
 	for i, name := range []string{"background", "requests"} {
-		called := func(Moment, *Out) { calls = append(calls, name) }
+		called := func(EventTime, *Output) { calls = append(calls, name) }
 		d.Register(Component{
 			NextWake: func() clock.Instant { return clock.Instant(i + 1) }, Wake: called, Background: i == 0, Drain: called,
-			Jobs: []job.Job{job.Roll{}}, Done: func(_ job.Result, at Moment, out *Out) { called(at, out) },
+			Jobs: []job.Job{job.Roll{}}, Done: func(_ job.Result, at EventTime, out *Output) { called(at, out) },
 		})
 	}
 	expect := func(want ...string) {
@@ -26,15 +26,15 @@ func TestDispatcherRoutesEventsInOrder(t *testing.T) {
 		}
 		calls = nil
 	}
-	ticket := d.Await(func(job.Result, Moment, *Out) { calls = append(calls, "read") })
-	d.Wake(Moment{Now: d.NextWake()}, nil)
+	ticket := d.Await(func(job.Result, EventTime, *Output) { calls = append(calls, "read") })
+	d.Wake(EventTime{Now: d.NextWake()}, nil)
 	expect("background")
-	d.Drain(Moment{}, nil)
+	d.Drain(EventTime{}, nil)
 	expect("requests", "background")
-	d.Wake(Moment{Now: d.NextWake()}, nil)
+	d.Wake(EventTime{Now: d.NextWake()}, nil)
 	expect("requests")
 	for _, j := range []job.Job{job.Flush{}, job.Read{Ticket: ticket}, job.Roll{}} {
-		d.Done(job.Result{Job: j}, Moment{}, nil)
+		d.Done(job.Result{Job: j}, EventTime{}, nil)
 	}
 	expect("read", "background", "requests")
 	if len(d.byTicket) != 0 {

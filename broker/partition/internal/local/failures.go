@@ -51,13 +51,13 @@ func (p *Partition) isClusterFault(code int16) bool {
 	return false
 }
 
-func (p *Partition) hasFailures() bool { return p.Rare != nil && p.Rare.Failures != nil }
+func (p *Partition) hasFailures() bool { return p.Cold != nil && p.Cold.Failures != nil }
 
 func (p *Partition) ensureFailures() *Failures {
 	if !p.hasFailures() {
-		p.EnsureRare().Failures = &Failures{}
+		p.EnsureCold().Failures = &Failures{}
 	}
-	return p.Rare.Failures
+	return p.Cold.Failures
 }
 
 // RecordProduceError records the rejection of a batch, unless the ISR is too small, which the metadata already shows.
@@ -77,7 +77,7 @@ func (p *Partition) RecordFetch(code int16, arrived clock.Instant) {
 	if p.isClusterFault(code) {
 		p.ensureFailures().fetches.add(kerr.ErrorForCode(code), arrived)
 	} else if code == wire.CodeNone && p.hasFailures() {
-		p.Rare.Failures.fetches = streak{}
+		p.Cold.Failures.fetches = streak{}
 	}
 }
 
@@ -86,7 +86,7 @@ func (p *Partition) Failure(now clock.Instant) string {
 	if !p.hasFailures() || !p.Replica.Leading() {
 		return ""
 	}
-	switch f := p.Rare.Failures; {
+	switch f := p.Cold.Failures; {
 	case f.produces.isOutage(now) && f.highWatermark == p.Replica.HighWatermark():
 		return "Produce: " + f.produces.err.Error()
 	case f.fetches.isOutage(now):

@@ -22,14 +22,14 @@ import (
 //
 // Replica and Producers include appends that are still in flight, so they may be ahead of View.
 //
-// The struct fills its allocation size class of 288 bytes, so a new field usually belongs in RareState.
+// The struct fills its allocation size class of 288 bytes, so a new field usually belongs in ColdState.
 type Partition struct {
 	Topic                *Topic
 	Replica              replica.Replica
 	Producers            producer.State
 	View                 storage.View
 	OfflineErr           error         // why the partition is not served, or nil
-	Rare                 *RareState    // nil in most partitions
+	Cold                 *ColdState    // nil in most partitions
 	Watch                session.Watch // the fetch session entries for this partition
 	LeaderLogStart       record.Offset // log start offset last reported by a leader
 	WakeAt               clock.Instant // deadline in isrManager.timers, or clock.Never
@@ -65,26 +65,26 @@ func (p *Partition) LogID() storage.LogID {
 }
 
 // Log adds a log message about the partition to out.
-func (p *Partition) Log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
+func (p *Partition) Log(out *Output, level slog.Level, text string, attrs ...slog.Attr) {
 	attrs = append([]slog.Attr{slog.String("topic", p.Topic.Name), slog.Int("partition", int(p.Index))}, attrs...)
-	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: attrs})
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: level, Text: text, Attrs: attrs})
 }
 
 // IsOpen reports whether p has not been dropped. A newer replica of the same partition is another Partition.
 func (p *Partition) IsOpen() bool { return p.Topic.Partitions[p.Index] == p }
 
 // IsRepairing reports whether the log is corrupt or suspected to be.
-func (p *Partition) IsRepairing() bool { return p.Rare != nil && p.Rare.Repairing }
+func (p *Partition) IsRepairing() bool { return p.Cold != nil && p.Cold.Repairing }
 
 // IsTiered reports whether tiering is enabled now.
 func (p *Partition) IsTiered() bool { return p.Topic.Config.Tiering.Enabled }
 
 // RemoteLog returns the partition's state in the object store, or nil if it has never had any.
 func (p *Partition) RemoteLog() *metadata.RemoteLog {
-	if p.Rare == nil {
+	if p.Cold == nil {
 		return nil
 	}
-	return p.Rare.Remote
+	return p.Cold.Remote
 }
 
 // HasObjects reports whether the remote log has records.
@@ -111,7 +111,7 @@ func (p *Partition) LastStable() record.Offset {
 	return p.Replica.HighWatermark()
 }
 
-// AdvanceView adopts the view of an append's result, unless an early result has given a newer one.
+// AdvanceView adopts the view of an append's result, unless an unsynced result has given a newer one.
 func (p *Partition) AdvanceView(v storage.View) {
 	if v.End() >= p.View.End() {
 		p.View = v

@@ -7,6 +7,6 @@ import (
 
 func TestPartitionStaysInItsSizeClass(t *testing.T) {
 	if size := reflect.TypeFor[Partition]().Size(); size > 288 {
-		t.Errorf("a Partition has %d bytes, want at most 288: move a field to RareState", size)
+		t.Errorf("a Partition has %d bytes, want at most 288: move a field to ColdState", size)
 	}
 }

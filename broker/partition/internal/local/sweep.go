@@ -5,9 +5,9 @@ package local
 type Sweep struct {
 	// Visit does the work on a partition, and spends the budget for it. It reports false to be called for that
 	// partition again.
-	Visit func(*Partition, Moment, *Out) (finished bool)
+	Visit func(*Partition, EventTime, *Output) (finished bool)
 	// Done, unless it is nil, follows the last visit.
-	Done func(Moment, *Out)
+	Done func(EventTime, *Output)
 
 	topics []*Topic // that remain; nil unless the sweep is running
 	index  int      // the next partition of the first
@@ -17,12 +17,12 @@ type Sweep struct {
 func (s *Sweep) Running() bool { return s.topics != nil }
 
 // StartSweep runs the first slice of a sweep that is not running.
-func (c *Catalog) StartSweep(s *Sweep, at Moment, out *Out) {
+func (c *Catalog) StartSweep(s *Sweep, at EventTime, out *Output) {
 	s.topics, s.index = c.SortedTopics(), 0
 	c.continueSweep(s, at, out)
 }
 
-func (c *Catalog) continueSweep(s *Sweep, at Moment, out *Out) {
+func (c *Catalog) continueSweep(s *Sweep, at EventTime, out *Output) {
 	for visited := false; len(s.topics) > 0 && !c.Events.Draining; {
 		switch partitions := s.topics[0].Partitions; {
 		case s.index >= len(partitions):
@@ -30,7 +30,7 @@ func (c *Catalog) continueSweep(s *Sweep, at Moment, out *Out) {
 		case partitions[s.index] == nil:
 			s.index++
 		case visited && at.Budget.Spent():
-			c.Tasks.Continue(at, func(at Moment, out *Out) { c.continueSweep(s, at, out) })
+			c.Tasks.Continue(at, func(at EventTime, out *Output) { c.continueSweep(s, at, out) })
 			return
 		default:
 			if visited = true; s.Visit(partitions[s.index], at, out) {

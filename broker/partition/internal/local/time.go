@@ -16,8 +16,8 @@ const (
 	MinInterval = 10 * time.Millisecond
 )
 
-// Moment is the time of an event.
-type Moment = component.Moment
+// EventTime is the time of an event.
+type EventTime = component.EventTime
 
 // Millis converts a setting in milliseconds to a duration. It is capped, so that adding it to a clock.Instant
 // cannot overflow.
@@ -32,7 +32,7 @@ const (
 )
 
 // AppendTime returns the time with which to date an append. at.Cluster is 0 if the cluster time is unknown.
-func AppendTime(at Moment) record.Timestamp {
+func AppendTime(at EventTime) record.Timestamp {
 	tooEarly := at.Wall < at.Cluster-maxClockLagMillis
 	tooLate := at.Cluster > 0 && at.Wall > at.Cluster+maxClockLeadMillis
 	if tooEarly || tooLate {

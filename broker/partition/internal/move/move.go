@@ -56,7 +56,7 @@ type Host interface {
 	// SegmentsReplaced says that the earlier views of p describe other files.
 	SegmentsReplaced(p *local.Partition)
 	// HandleReadError starts a repair if err is corruption.
-	HandleReadError(p *local.Partition, err error, at local.Moment, out *local.Out)
+	HandleReadError(p *local.Partition, err error, at local.EventTime, out *local.Output)
 }
 
 // Mover moves one replica at a time, with one job at a time.
@@ -85,12 +85,12 @@ type move struct {
 	stepAt      clock.Instant // when the last read was submitted
 	stepBytes   int64         // what it returned
 
-	held       []func(*local.Out) // these submit the partition's jobs since the finishing phase began, in order
-	heldBytes  int64              // the size of their batches
-	heldSince  clock.Instant      // when that phase began
-	export     storage.Export     // the original's final view and snapshots
-	imported   storage.View       // of the complete copy
-	checkpoint int64              // the number of the target's checkpoint that makes the copy durable
+	held       []func(*local.Output) // these submit the partition's jobs since the finishing phase began, in order
+	heldBytes  int64                 // the size of their batches
+	heldSince  clock.Instant         // when that phase began
+	export     storage.Export        // the original's final view and snapshots
+	imported   storage.View          // of the complete copy
+	checkpoint int64                 // the number of the target's checkpoint that makes the copy durable
 }
 
 // New registers a mover. A moving partition accepts no records while its held appends exceed maxHeldBytes.
@@ -133,7 +133,7 @@ func (mv *Mover) IsAssigning(p *local.Partition) bool {
 }
 
 // Hold takes a job of the partition for which HoldsJobs is true. It calls submit when the move ends.
-func (mv *Mover) Hold(j job.Job, submit func(*local.Out)) {
+func (mv *Mover) Hold(j job.Job, submit func(*local.Output)) {
 	assert.Reached("partition: job held during a move")
 	if a, ok := j.(job.Append); ok {
 		mv.current.heldBytes += local.BatchBytes(a.Batches)
@@ -162,7 +162,7 @@ func (mv *Mover) CopyInUse(d *local.Directory, id storage.LogID) (written, writi
 }
 
 // advance takes the next step of the current move, or begins the next move.
-func (mv *Mover) advance(at local.Moment, out *local.Out) {
+func (mv *Mover) advance(at local.EventTime, out *local.Output) {
 	mv.wakeAt = clock.Never
 	mv.dequeue()
 	m := mv.current
@@ -238,7 +238,7 @@ func (mv *Mover) newTicket() job.Ticket {
 }
 
 // copyStep submits the job that brings the copy closer to view, a view of the original.
-func (mv *Mover) copyStep(view storage.View, at local.Moment, out *local.Out) {
+func (mv *Mover) copyStep(view storage.View, at local.EventTime, out *local.Output) {
 	m := mv.current
 	m.view = view
 	m.stepAt, m.stepBytes = at.Now, 0
@@ -263,7 +263,7 @@ func (mv *Mover) copyStep(view storage.View, at local.Moment, out *local.Out) {
 
 // appendToCopy appends batches of the original to the copy. Unless the copy has started, the job first replaces it
 // with an empty log.
-func (mv *Mover) appendToCopy(batches []record.Batch, at local.Moment, out *local.Out) {
+func (mv *Mover) appendToCopy(batches []record.Batch, at local.EventTime, out *local.Output) {
 	m := mv.current
 	cfg := &m.partition.Topic.Config
 	j := job.CopyIn{Ticket: mv.newTicket(), Restart: !m.started, Start: m.next, Write: storage.Write{
@@ -279,7 +279,7 @@ func (mv *Mover) appendToCopy(batches []record.Batch, at local.Moment, out *loca
 	out.Jobs = append(out.Jobs, job.In(m.target.Index, j))
 }
 
-func (mv *Mover) jobDone(res job.Result, at local.Moment, out *local.Out) {
+func (mv *Mover) jobDone(res job.Result, at local.EventTime, out *local.Output) {
 	if j, ok := res.Job.(job.CopyIn); ok {
 		mv.Dirs[res.Dir].Space.WriteCompleted(local.DiskCost(j.Batches), at.Now)
 	}
@@ -310,7 +310,7 @@ func (mv *Mover) jobDone(res job.Result, at local.Moment, out *local.Out) {
 }
 
 // jobFailed restarts or abandons the move after an error.
-func (mv *Mover) jobFailed(res job.Result, at local.Moment, out *local.Out) {
+func (mv *Mover) jobFailed(res job.Result, at local.EventTime, out *local.Output) {
 	m := mv.current
 	if m.phase == copying && errors.Is(res.Err, storage.ErrGone) { // retention has overtaken the copy
 		m.started = false
@@ -325,7 +325,7 @@ func (mv *Mover) jobFailed(res job.Result, at local.Moment, out *local.Out) {
 
 // checkpointDone is called after every checkpoint. Once the copy is durable, it switches reads to the copy and
 // asks the controller for the new assignment.
-func (mv *Mover) checkpointDone(_ job.Result, at local.Moment, out *local.Out) {
+func (mv *Mover) checkpointDone(_ job.Result, at local.EventTime, out *local.Output) {
 	m := mv.current
 	if m == nil || m.phase != checkpointing || m.target.LastDurableCheckpoint() < m.checkpoint {
 		return
@@ -341,7 +341,7 @@ func (mv *Mover) checkpointDone(_ job.Result, at local.Moment, out *local.Out) {
 }
 
 // Complete ends the current move if the image has its assignment.
-func (mv *Mover) Complete(out *local.Out) {
+func (mv *Mover) Complete(out *local.Output) {
 	m := mv.current
 	if m == nil || m.phase != assigning {
 		return
@@ -361,7 +361,7 @@ func (mv *Mover) Complete(out *local.Out) {
 }
 
 // switchDir ends the current move with its partition in the target.
-func (mv *Mover) switchDir(out *local.Out) {
+func (mv *Mover) switchDir(out *local.Output) {
 	m := mv.current
 	p, source := m.partition, mv.DirOf(m.partition)
 	source.Replicas--
@@ -381,7 +381,7 @@ func (mv *Mover) switchDir(out *local.Out) {
 }
 
 // endMove ends the current move, and submits its held jobs to the partition's directory.
-func (mv *Mover) endMove(out *local.Out) {
+func (mv *Mover) endMove(out *local.Output) {
 	m := mv.current
 	mv.current = nil
 	mv.wakeAt = 0
@@ -390,7 +390,7 @@ func (mv *Mover) endMove(out *local.Out) {
 	}
 }
 
-func deleteLog(d *local.Directory, id storage.LogID, out *local.Out) {
+func deleteLog(d *local.Directory, id storage.LogID, out *local.Output) {
 	if d.Online() {
 		out.Jobs = append(out.Jobs, job.In(d.Index, job.Delete{Log: id}))
 	}
@@ -398,7 +398,7 @@ func deleteLog(d *local.Directory, id storage.LogID, out *local.Out) {
 
 // Cancel ends the moves of a partition, and deletes its copy. In the assigning phase the partition
 // must be dropped afterwards.
-func (mv *Mover) Cancel(p *local.Partition, out *local.Out) {
+func (mv *Mover) Cancel(p *local.Partition, out *local.Output) {
 	mv.unqueue(p)
 	if m := mv.current; mv.IsMoving(p) {
 		m.target.EndMove(p.LogID())
@@ -407,7 +407,7 @@ func (mv *Mover) Cancel(p *local.Partition, out *local.Out) {
 	}
 }
 
-func (mv *Mover) fail(err error, out *local.Out) {
+func (mv *Mover) fail(err error, out *local.Output) {
 	m := mv.current
 	assert.Reached("partition: move between directories abandoned")
 	m.partition.Log(out, slog.LevelWarn, "cannot move a replica to another directory; it stays where it is",
@@ -419,7 +419,7 @@ func (mv *Mover) fail(err error, out *local.Out) {
 // phase, the move fails. In that phase the controller may still record the new directory, so the replica
 // switches to the target and goes offline with it. The original is closed but kept (AbandonLog), in case the
 // controller does not.
-func (mv *Mover) DirFailed(d *local.Directory, out *local.Out) {
+func (mv *Mover) DirFailed(d *local.Directory, out *local.Output) {
 	m := mv.current
 	switch {
 	case m == nil || m.target != d:
@@ -432,7 +432,7 @@ func (mv *Mover) DirFailed(d *local.Directory, out *local.Out) {
 }
 
 // stop cancels all moves that can be cancelled.
-func (mv *Mover) stop(_ local.Moment, out *local.Out) {
+func (mv *Mover) stop(_ local.EventTime, out *local.Output) {
 	for _, p := range mv.queue {
 		mv.unqueue(p)
 	}

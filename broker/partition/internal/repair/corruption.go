@@ -56,7 +56,7 @@ type corruption struct {
 // around the file position of that read error.
 type suspectRange struct {
 	from, to record.Offset
-	readErr  *storage.DamageError
+	readErr  *storage.CorruptionError
 }
 
 // leaderVerification tracks the leader's check of its own log, which this replica requests before a recopy.
@@ -74,13 +74,13 @@ func (v *leaderVerification) complete(epoch record.LeaderEpoch) bool {
 
 // IsCorruption reports whether err says that a log's files are corrupt.
 func IsCorruption(err error) bool {
-	var corrupt *storage.DamageError
+	var corrupt *storage.CorruptionError
 	return errors.As(err, &corrupt)
 }
 
 // suspectRangeOf returns where to look for the cause of a read error.
 func suspectRangeOf(p *local.Partition, err error) suspectRange {
-	if readErr, ok := errors.AsType[*storage.DamageError](err); ok {
+	if readErr, ok := errors.AsType[*storage.CorruptionError](err); ok {
 		return suspectRange{readErr: readErr}
 	}
 	return wholeLog(p)
@@ -115,7 +115,7 @@ func (c *corruption) repaired() bool { return !c.unrepairable && len(c.suspects)
 // attrs describes the corruption in a log message.
 func (c *corruption) attrs(more ...slog.Attr) []slog.Attr {
 	attrs := []slog.Attr{slog.String("err", c.cause.Error())}
-	if e, ok := errors.AsType[*storage.DamageError](c.cause); ok {
+	if e, ok := errors.AsType[*storage.CorruptionError](c.cause); ok {
 		attrs = append(attrs, slog.String("file", e.File), slog.Int64("position", e.Pos))
 	}
 	if c.from < c.to {

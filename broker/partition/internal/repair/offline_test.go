@@ -14,7 +14,7 @@ import (
 
 type offlineHost struct{ Host }
 
-func (offlineHost) WentOffline(*local.Partition, local.Moment, *local.Out) {}
+func (offlineHost) WentOffline(*local.Partition, local.EventTime, *local.Output) {}
 
 // corruptReplica returns node 1's replica, with one suspect, of a partition on nodes 1 and 2. Its ISR is the leader.
 func corruptReplica(t *testing.T, leader metadata.NodeID, elr []metadata.NodeID) (*Repairer, *local.Partition) {
@@ -31,9 +31,9 @@ func corruptReplica(t *testing.T, leader metadata.NodeID, elr []metadata.NodeID)
 	c.SetBrokers(1, 1, []local.BrokerInfo{{Node: 1, Epoch: 1, Active: true}, {Node: 2, Epoch: 2, Active: true}}, 0)
 	p := &local.Partition{Replica: *replica.New(0, 0, 0, nil)}
 	p.Topic = &local.Topic{ID: id, Name: "t", Partitions: []*local.Partition{p}}
-	p.Replica.Assigned(&replica.PartitionState{Leader: leader, Replicas: replicas, ISR: isr, ELR: elr, MinISR: 2}, &c.Node, 0, &replica.Out{})
+	p.Replica.Assigned(&replica.PartitionState{Leader: leader, Replicas: replicas, ISR: isr, ELR: elr, MinISR: 2}, &c.Node, 0, &replica.Output{})
 	r := New(c, offlineHost{})
-	r.addSuspect(p, suspectRange{to: 1}, &storage.DamageError{File: "f", What: "checksum"}, local.Moment{})
+	r.addSuspect(p, suspectRange{to: 1}, &storage.CorruptionError{File: "f", What: "checksum"}, local.EventTime{})
 	return r, p
 }
 
@@ -55,17 +55,17 @@ func TestStalledCorruptLeaderHandsOverToAnEligibleReplica(t *testing.T) {
 func TestFollowerThatCanNeitherTruncateNorRepairCopiesItsLog(t *testing.T) {
 	r, p := corruptReplica(t, 2, []metadata.NodeID{1})
 	r.logs[p].stalled = true
-	var out local.Out
-	r.TruncationFailed(p, storage.ErrUnread, local.Moment{}, &out)
-	if p.OfflineErr == nil || !r.logs[p].wantsRecopy || len(out.Damaged) != 1 {
-		t.Errorf("offline: %v, %d reports to the controller", p.OfflineErr, len(out.Damaged))
+	var out local.Output
+	r.TruncationFailed(p, storage.ErrUnread, local.EventTime{}, &out)
+	if p.OfflineErr == nil || !r.logs[p].wantsRecopy || len(out.Corrupt) != 1 {
+		t.Errorf("offline: %v, %d reports to the controller", p.OfflineErr, len(out.Corrupt))
 	}
 }
 
 func TestDroppedPartitionIsForgotten(t *testing.T) {
 	r, p := corruptReplica(t, 1, nil)
 	p.Topic.Partitions[0] = nil
-	r.Events.Wake(local.Moment{}, &local.Out{})
+	r.Events.Wake(local.EventTime{}, &local.Output{})
 	if len(r.logs) != 0 || len(r.corrupt) != 0 {
 		t.Errorf("%d corruption records and %d queued logs remain", len(r.logs), len(r.corrupt))
 	}
@@ -107,7 +107,7 @@ func TestCorruptLogWithoutOtherReplicasGoesOfflineAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Image = image
-	r.ReadFailed(p, &storage.DamageError{File: "f", What: "checksum"}, local.Moment{}, &local.Out{})
+	r.ReadFailed(p, &storage.CorruptionError{File: "f", What: "checksum"}, local.EventTime{}, &local.Output{})
 	if p.OfflineErr == nil {
 		t.Error("the log waits for a repair from another replica")
 	}

@@ -30,7 +30,7 @@ type refetchTable [64]struct {
 
 // RecordServed notes that a consumer was sent records from an offset. If that keeps happening, the log is
 // inspected for corruption at that offset, as it is after a follower's report.
-func (r *Repairer) RecordServed(p *local.Partition, offset record.Offset, now clock.Instant, out *local.Out) {
+func (r *Repairer) RecordServed(p *local.Partition, offset record.Offset, now clock.Instant, out *local.Output) {
 	id := p.LogID()
 	slot := &r.refetches[(int(id.Topic[0])+int(id.Partition))%len(r.refetches)]
 	sameOffset := slot.log == id && slot.offset == offset
@@ -47,6 +47,6 @@ func (r *Repairer) RecordServed(p *local.Partition, offset record.Offset, now cl
 	}
 	if suspected && r.canCopyRanges(p) {
 		assert.Reached("partition: consumer fetches an offset again and again")
-		r.source.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, local.Moment{Now: now}, out)
+		r.source.handle(&wire.Repair{Kind: wire.RepairReport, Log: id, From: offset}, local.EventTime{Now: now}, out)
 	}
 }

@@ -27,16 +27,16 @@ const (
 // Host is what a repairer needs from the table.
 type Host interface {
 	// Submit queues a job that changes p's log.
-	Submit(p *local.Partition, j job.Job, out *local.Out)
+	Submit(p *local.Partition, j job.Job, out *local.Output)
 	// HoldsJobs reports whether such a job would wait for a move to end.
 	HoldsJobs(p *local.Partition) bool
 	// AbandonCompaction ends a compaction of p, because a rewrite replaces one of its inputs.
 	AbandonCompaction(p *local.Partition)
 	// Refetch makes a follower send a new fetch.
-	Refetch(p *local.Partition, at local.Moment, out *local.Out)
+	Refetch(p *local.Partition, at local.EventTime, out *local.Output)
 	// WentOffline and CameOnline follow a change of p.OfflineErr. withheld is the argument of Withhold, or nil.
-	WentOffline(p *local.Partition, at local.Moment, out *local.Out)
-	CameOnline(p *local.Partition, withheld *replica.Proposal, at local.Moment, out *local.Out)
+	WentOffline(p *local.Partition, at local.EventTime, out *local.Output)
+	CameOnline(p *local.Partition, withheld *replica.Proposal, at local.EventTime, out *local.Output)
 }
 
 // Repairer runs the attempts of all corrupt logs, round robin. There is one attempt at a time, with one job
@@ -48,7 +48,7 @@ type Repairer struct {
 	verifier  verifier
 	refetches refetchTable
 
-	logs    map[*local.Partition]*corruption // its keys have Rare.Repairing set
+	logs    map[*local.Partition]*corruption // its keys have Cold.Repairing set
 	corrupt []*local.Partition               // in the order of their attempts; some may be dropped or whole again
 	attempt *attempt                         // nil between attempts
 	wakeAt  clock.Instant
@@ -65,13 +65,13 @@ func New(c *local.Catalog, host Host) *Repairer {
 	c.Events.Register(local.Component{
 		NextWake: func() clock.Instant { return r.wakeAt }, Wake: r.wake, Background: true,
 		Jobs: []job.Job{job.Patch{}, job.Rewrite{}, job.SwapRewrite{}, job.StopRewrite{}},
-		Done: func(res job.Result, at local.Moment, out *local.Out) { r.attempt.jobDone(res, at, out) },
+		Done: func(res job.Result, at local.EventTime, out *local.Output) { r.attempt.jobDone(res, at, out) },
 	})
 	return r
 }
 
 // Handle takes a message from another replica.
-func (r *Repairer) Handle(m *wire.Repair, at local.Moment, out *local.Out) {
+func (r *Repairer) Handle(m *wire.Repair, at local.EventTime, out *local.Output) {
 	if isRequest := m.Kind <= wire.RepairVerify; isRequest {
 		r.source.handle(m, at, out)
 	} else if r.attempt != nil {
@@ -81,9 +81,9 @@ func (r *Repairer) Handle(m *wire.Repair, at local.Moment, out *local.Out) {
 
 // track returns the partition's corruption record, and creates it with cause if there is none. A log that other
 // replicas can repair may stay in service for offlineDelay.
-func (r *Repairer) track(p *local.Partition, cause error, at local.Moment) *corruption {
+func (r *Repairer) track(p *local.Partition, cause error, at local.EventTime) *corruption {
 	if r.logs[p] == nil {
-		p.EnsureRare().Repairing = true
+		p.EnsureCold().Repairing = true
 		r.logs[p] = &corruption{
 			cause:         cause,
 			offlineAt:     at.Now,
@@ -107,25 +107,25 @@ func (r *Repairer) track(p *local.Partition, cause error, at local.Moment) *corr
 func (r *Repairer) Forget(p *local.Partition) {
 	if p.IsRepairing() {
 		delete(r.logs, p)
-		p.Rare.Repairing = false
-		p.Rare.GapsIn = nil // the log may have inherited another replica's compaction
+		p.Cold.Repairing = false
+		p.Cold.GapsIn = nil // the log may have inherited another replica's compaction
 	}
 }
 
 // addSuspect queues a part of a log to be inspected, and repaired if it is corrupt.
-func (r *Repairer) addSuspect(p *local.Partition, s suspectRange, cause error, at local.Moment) {
+func (r *Repairer) addSuspect(p *local.Partition, s suspectRange, cause error, at local.EventTime) {
 	corrupted := r.track(p, cause, at)
 	corrupted.suspects = addSuspect(corrupted.suspects, s)
 }
 
 // requireRecopy records corruption that only a recopy can repair.
-func (r *Repairer) requireRecopy(p *local.Partition, cause error, at local.Moment) {
+func (r *Repairer) requireRecopy(p *local.Partition, cause error, at local.EventTime) {
 	corrupted := r.track(p, cause, at)
 	corrupted.unrepairable, corrupted.wantsRecopy, corrupted.mayBeIntact = true, true, false
 }
 
 // wake reviews every corrupt partition, and starts the next attempt if none is running.
-func (r *Repairer) wake(at local.Moment, out *local.Out) {
+func (r *Repairer) wake(at local.EventTime, out *local.Output) {
 	if r.attempt != nil && at.Now >= r.attempt.replyDeadline {
 		r.attempt.timedOut(at, out)
 	}
@@ -150,7 +150,7 @@ func (r *Repairer) wake(at local.Moment, out *local.Out) {
 }
 
 // review ends the repair of a partition or takes it offline, if either is due, and schedules the next review.
-func (r *Repairer) review(p *local.Partition, at local.Moment, out *local.Out) {
+func (r *Repairer) review(p *local.Partition, at local.EventTime, out *local.Output) {
 	corrupted := r.logs[p]
 	r.reconsiderRecopy(p, at)
 	// No suspect is left, yet the store still rejects the log: it found corruption at startup, and no patch has
@@ -176,17 +176,17 @@ func (r *Repairer) review(p *local.Partition, at local.Moment, out *local.Out) {
 
 // finish forgets the corruption of a log that is whole again, and returns it to service. If no inspection
 // found any corruption, the read failure counts as a false alarm.
-func (r *Repairer) finish(p *local.Partition, at local.Moment, out *local.Out) {
-	rare, corrupted := p.EnsureRare(), r.logs[p]
+func (r *Repairer) finish(p *local.Partition, at local.EventTime, out *local.Output) {
+	cold, corrupted := p.EnsureCold(), r.logs[p]
 	r.Forget(p)
 	if corrupted.confirmed {
 		assert.Reached("partition: log repaired")
-		rare.FalseAlarms = 0
+		cold.FalseAlarms = 0
 		r.Stats.Repairs++
 		p.Log(out, slog.LevelWarn, "corrupt log is whole again; check the disk",
 			corrupted.attrs(slog.Int64("copied_bytes", corrupted.copiedBytes))...)
 	} else {
-		rare.FalseAlarms++
+		cold.FalseAlarms++
 		p.Log(out, slog.LevelWarn, "log is intact although a read failed", corrupted.attrs()...)
 	}
 	if p.OfflineErr != nil {
@@ -198,7 +198,7 @@ func (r *Repairer) finish(p *local.Partition, at local.Moment, out *local.Out) {
 
 // startAttempt starts an attempt for a corrupt log if one is due, and reports whether it did. The attempt either
 // inspects the next suspect, or prepares a recopy by having the leader verify its own log.
-func (r *Repairer) startAttempt(p *local.Partition, at local.Moment, out *local.Out) bool {
+func (r *Repairer) startAttempt(p *local.Partition, at local.EventTime, out *local.Output) bool {
 	corrupted := r.logs[p]
 	awaitsRecopy := corrupted.wantsRecopy && p.OfflineErr != nil && p.OutsideISRAndELR && p.Replica.Following()
 	attempt := &attempt{Repairer: r, partition: p, corruption: corrupted, replyDeadline: clock.Never}
@@ -218,7 +218,7 @@ func (r *Repairer) startAttempt(p *local.Partition, at local.Moment, out *local.
 
 // endPass schedules another pass once every suspect has had its attempt and some have failed. The repair then
 // counts as stalled, which is logged the first time.
-func (r *Repairer) endPass(p *local.Partition, at local.Moment, out *local.Out) {
+func (r *Repairer) endPass(p *local.Partition, at local.EventTime, out *local.Output) {
 	corrupted := r.logs[p]
 	if len(corrupted.suspects) > 0 || len(corrupted.failed) == 0 {
 		return

@@ -26,7 +26,7 @@ const offlineAdvice = "if no other replica is intact, stop this node and run paw
 // salvagedError is why a salvaged log is offline.
 type salvagedError struct {
 	storage.SalvageMark
-	damage *storage.DamageError
+	damage *storage.CorruptionError
 }
 
 func (e *salvagedError) Error() string { return e.damage.What }
@@ -54,26 +54,26 @@ func salvageMark(p *local.Partition) storage.SalvageMark {
 
 // keepOfflineIfSalvaged keeps a newly opened partition offline if its log has a salvage mark, and reports whether it
 // has.
-func keepOfflineIfSalvaged(p *local.Partition, rec *storage.RecoveredLog, out *local.Out) bool {
+func keepOfflineIfSalvaged(p *local.Partition, rec *storage.RecoveredLog, out *local.Output) bool {
 	mark, ok := rec.SalvageMark()
 	if !ok {
 		return false
 	}
-	p.OfflineErr = &salvagedError{mark, rec.Damage}
+	p.OfflineErr = &salvagedError{mark, rec.Corruption}
 	advice := offlineAdvice
 	if mark.AwaitsJournal {
 		advice = "mount the journal volume and restart this node; if that is lost, see pawl cluster health"
 	}
 	if !mark.Accepted {
 		p.Log(out, slog.LevelError, "partition is offline because its log may have lost records",
-			slog.String("err", rec.Damage.What), slog.String("advice", advice))
+			slog.String("err", rec.Corruption.What), slog.String("advice", advice))
 	}
 	return true
 }
 
 // ResumeAsLeader is called when an offline replica becomes the leader. It returns a salvaged log to service if an
 // operator has accepted its loss of records.
-func (r *Repairer) ResumeAsLeader(p *local.Partition, out *local.Out) {
+func (r *Repairer) ResumeAsLeader(p *local.Partition, out *local.Output) {
 	if salvageMark(p).Accepted {
 		assert.Reached("partition: salvaged log leads")
 		r.resumeSalvaged(p, "serving a log that pawl recover logs has rebuilt", out)
@@ -86,7 +86,7 @@ const resignInterval = 2 * time.Second
 // resignIfSalvaged handles a salvaged log that has won an unclean election but may not serve, because its
 // loss is not accepted. It reports the log as corrupt every resignInterval, so that the controller elects
 // another replica as soon as one is running.
-func (r *Repairer) resignIfSalvaged(p *local.Partition, now clock.Instant, out *local.Out) {
+func (r *Repairer) resignIfSalvaged(p *local.Partition, now clock.Instant, out *local.Output) {
 	corrupted := r.logs[p]
 	if !p.UncleanLeader || !IsSalvaged(p) {
 		corrupted.resignAt = 0
@@ -94,7 +94,7 @@ func (r *Repairer) resignIfSalvaged(p *local.Partition, now clock.Instant, out *
 	}
 	// The first call only starts the timer.
 	if corrupted.resignAt != 0 && now >= corrupted.resignAt {
-		out.Damaged = append(out.Damaged, wire.DamagedLog{Topic: p.Topic.ID, Index: p.Index, Epoch: p.Replica.PartitionEpoch()})
+		out.Corrupt = append(out.Corrupt, wire.CorruptLog{Topic: p.Topic.ID, Index: p.Index, Epoch: p.Replica.PartitionEpoch()})
 	}
 	if now >= corrupted.resignAt {
 		corrupted.resignAt = now.Add(resignInterval)
@@ -103,7 +103,7 @@ func (r *Repairer) resignIfSalvaged(p *local.Partition, now clock.Instant, out *
 
 // ResumeAsFollower returns a salvaged log to service if it can continue from the leader, whose fetch response
 // is resp. It reports whether it did.
-func (r *Repairer) ResumeAsFollower(p *local.Partition, resp *wire.FetchedPartition, out *local.Out) bool {
+func (r *Repairer) ResumeAsFollower(p *local.Partition, resp *wire.FetchedPartition, out *local.Output) bool {
 	if !salvageMark(p).Prefix || p.View.Start() > resp.LogStart {
 		return false
 	}
@@ -113,7 +113,7 @@ func (r *Repairer) ResumeAsFollower(p *local.Partition, resp *wire.FetchedPartit
 }
 
 // resumeSalvaged returns the partition to service, logs text, and has the store remove the salvage mark.
-func (r *Repairer) resumeSalvaged(p *local.Partition, text string, out *local.Out) {
+func (r *Repairer) resumeSalvaged(p *local.Partition, text string, out *local.Output) {
 	p.OfflineErr = nil
 	r.Forget(p)
 	p.Log(out, slog.LevelWarn, text, slog.Int64("log_start", int64(p.View.Start())), slog.Int64("log_end", int64(p.View.End())))

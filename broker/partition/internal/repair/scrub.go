@@ -74,7 +74,7 @@ func (s *scrubber) nextWake() clock.Instant {
 }
 
 // wake submits the next step, or sleeps until the next pass.
-func (s *scrubber) wake(at local.Moment, out *local.Out) {
+func (s *scrubber) wake(at local.EventTime, out *local.Output) {
 	if !s.inPass && at.Now >= s.passAt {
 		s.startPass(at)
 	}
@@ -100,7 +100,7 @@ func scrubbable(p *local.Partition) bool { return p != nil && p.OfflineErr == ni
 
 // startPass queues every log. Progress is not persisted, so the first log varies: a node
 // that restarts often would otherwise never reach the last ones.
-func (s *scrubber) startPass(at local.Moment) {
+func (s *scrubber) startPass(at local.EventTime) {
 	s.inPass = true
 	s.passAt = at.Now.Add(s.interval)
 	all := s.SortedPartitions()
@@ -113,7 +113,7 @@ func (s *scrubber) startPass(at local.Moment) {
 
 // jobDone takes the result of a step, and pauses for as long as its bytes take at the configured rate. The time that
 // the step took is not deducted, so a busy disk slows the scrub.
-func (s *scrubber) jobDone(res job.Result, at local.Moment, out *local.Out) {
+func (s *scrubber) jobDone(res job.Result, at local.EventTime, out *local.Output) {
 	j, p := res.Job.(job.Scrub), s.reading
 	s.reading = nil
 	pause := time.Duration(res.Bytes) * time.Second / time.Duration(max(s.bytesPerSecond, 1))
@@ -133,7 +133,7 @@ func (s *scrubber) jobDone(res job.Result, at local.Moment, out *local.Out) {
 	}
 }
 
-func (s *scrubber) reportCorruption(p *local.Partition, r scrubRange, err error, at local.Moment, out *local.Out) {
+func (s *scrubber) reportCorruption(p *local.Partition, r scrubRange, err error, at local.EventTime, out *local.Output) {
 	s.Stats.ScrubCorruptions++
 	if state, ok := s.Image.Partition(p.Topic.ID, p.Index); ok && len(state.Replicas) > 1 {
 		assert.Reached("partition: scrub starts a repair")

@@ -32,7 +32,7 @@ type source struct {
 
 // handle starts the job for a peer's request or report. It drops the message if the job limit is reached or
 // the log is unavailable; the peer repeats it.
-func (s *source) handle(msg *wire.Repair, at local.Moment, out *local.Out) {
+func (s *source) handle(msg *wire.Repair, at local.EventTime, out *local.Output) {
 	p := s.Partition(msg.Log)
 	isReport := msg.Kind == wire.RepairReport
 	for _, other := range s.requests {
@@ -59,7 +59,7 @@ func (s *source) handle(msg *wire.Repair, at local.Moment, out *local.Out) {
 		s.reportAt = at.Now.Add(minReportVerifyInterval)
 	}
 	s.requests = append(s.requests, msg)
-	ticket := s.Events.Await(func(res job.Result, at local.Moment, out *local.Out) { s.complete(msg, p, res, at, out) })
+	ticket := s.Events.Await(func(res job.Result, at local.EventTime, out *local.Output) { s.complete(msg, p, res, at, out) })
 	if msg.Kind == wire.RepairRead {
 		out.Jobs = append(out.Jobs, job.ReadCopy{Ticket: ticket, Log: msg.Log, View: p.View, From: msg.From, To: msg.To})
 	} else {
@@ -68,7 +68,7 @@ func (s *source) handle(msg *wire.Repair, at local.Moment, out *local.Out) {
 }
 
 // complete replies to a request whose job has finished. Corruption that the job has found starts a repair here too.
-func (s *source) complete(req *wire.Repair, p *local.Partition, res job.Result, at local.Moment, out *local.Out) {
+func (s *source) complete(req *wire.Repair, p *local.Partition, res job.Result, at local.EventTime, out *local.Output) {
 	s.requests = slices.DeleteFunc(s.requests, func(other *wire.Repair) bool { return other == req })
 	corrupt := IsCorruption(res.Err)
 	if !p.IsOpen() || p.Truncating || (res.Err != nil && !corrupt) {
@@ -94,7 +94,7 @@ func (s *source) complete(req *wire.Repair, p *local.Partition, res job.Result, 
 }
 
 // reply sends m in reply to req, unless that is a report.
-func (s *source) reply(req *wire.Repair, m wire.Repair, out *local.Out) {
+func (s *source) reply(req *wire.Repair, m wire.Repair, out *local.Output) {
 	if req.Kind != wire.RepairReport {
 		m.Node = s.Node.Self
 		m.ID = req.ID

@@ -95,7 +95,7 @@ func (v *verifier) nextWake() clock.Instant {
 }
 
 // wake reports the verified logs, and submits the next step.
-func (v *verifier) wake(at local.Moment, out *local.Out) {
+func (v *verifier) wake(at local.EventTime, out *local.Output) {
 	v.order = slices.DeleteFunc(v.order, func(l *verification) bool {
 		if l.expiresAt == 0 || !l.complete() {
 			l.expiresAt = at.Now.Add(verifiedLifetime)
@@ -117,7 +117,7 @@ func (v *verifier) wake(at local.Moment, out *local.Out) {
 			out.VerifiedLogs = wire.AppendVerified(out.VerifiedLogs, wire.VerifiedLog{Topic: p.Topic.ID, Index: p.Index})
 		case !v.reading:
 			v.reading = true
-			ticket := v.Events.Await(func(res job.Result, at local.Moment, out *local.Out) { v.jobDone(l, res, at, out) })
+			ticket := v.Events.Await(func(res job.Result, at local.EventTime, out *local.Output) { v.jobDone(l, res, at, out) })
 			stepBytes := min(v.bytesPerSecond/scrubStepsPerSecond, maxScrubStepBytes)
 			out.Jobs = append(out.Jobs, job.Scrub{Ticket: ticket, Log: p.LogID(), View: p.View, From: l.next, MaxBytes: stepBytes})
 		}
@@ -125,7 +125,7 @@ func (v *verifier) wake(at local.Moment, out *local.Out) {
 }
 
 // jobDone takes the result of a step. A step that has failed is repeated, after the repair if it has found corruption.
-func (v *verifier) jobDone(l *verification, res job.Result, at local.Moment, out *local.Out) {
+func (v *verifier) jobDone(l *verification, res job.Result, at local.EventTime, out *local.Output) {
 	v.reading = false
 	v.wakeAt = at.Now.Add(checkInterval)
 	switch p := l.partition; {

@@ -59,8 +59,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Out is the output of a call.
-type Out struct {
+// Output is the output of a call.
+type Output struct {
 	// Ended lists the sessions that were closed or evicted. They have no entries left, so a
 	// fetch that is pending on one cannot complete normally.
 	Ended []*Session
@@ -119,7 +119,7 @@ func (c *Cache) Stats() Stats { return c.stats }
 //
 // An error means that the request matches no session, and is the response:
 // wire.ErrFetchSessionNotFound, wire.ErrInvalidSessionEpoch or wire.ErrSessionTopicID.
-func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
+func (c *Cache) Begin(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Output) (*Session, error) {
 	if req.SessionEpoch != initialEpoch && req.SessionEpoch != finalEpoch {
 		return c.applyIncremental(req, peer, now, out)
 	}
@@ -182,8 +182,8 @@ func (s *Session) addUncached(req *kmsg.FetchRequest) {
 }
 
 // fetchParamsOf returns the fetch parameters of a requested partition.
-func (s *Session) fetchParamsOf(p *kmsg.FetchRequestTopicPartition) Ask {
-	ask := Ask{
+func (s *Session) fetchParamsOf(p *kmsg.FetchRequestTopicPartition) FetchParams {
+	ask := FetchParams{
 		Offset: record.Offset(p.FetchOffset), LogStart: record.Offset(p.LogStartOffset), MaxBytes: p.PartitionMaxBytes,
 		// As in Kafka, any negative epoch means none.
 		LeaderEpoch:      max(record.LeaderEpoch(p.CurrentLeaderEpoch), record.NoEpoch),
@@ -211,7 +211,7 @@ func (c *Cache) create(s *Session, req *kmsg.FetchRequest, now clock.Instant) {
 }
 
 // applyIncremental applies an incremental fetch to its session.
-func (c *Cache) applyIncremental(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) (*Session, error) {
+func (c *Cache) applyIncremental(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Output) (*Session, error) {
 	s := c.sessions[req.SessionID]
 	switch {
 	case s == nil || s.peer != peer:
@@ -333,7 +333,7 @@ func requestWeight(req *kmsg.FetchRequest) int {
 }
 
 // Close closes a session that was temporary (id 0), or a cached one whose id never reached the fetcher.
-func (c *Cache) Close(s *Session, out *Out) {
+func (c *Cache) Close(s *Session, out *Output) {
 	if s.id != 0 {
 		c.remove(s, out)
 		return
@@ -342,7 +342,7 @@ func (c *Cache) Close(s *Session, out *Out) {
 }
 
 // remove removes a session from the cache.
-func (c *Cache) remove(s *Session, out *Out) {
+func (c *Cache) remove(s *Session, out *Output) {
 	assert.That(c.sessions[s.id] == s, "session: closed session is not in the cache")
 	c.stats.Sessions--
 	c.stats.Partitions -= s.size

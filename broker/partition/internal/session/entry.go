@@ -26,8 +26,8 @@ func keyOf(version int16, id metadata.TopicID, name string) topicKey {
 	return topicKey{Name: name}
 }
 
-// Ask holds the fetch parameters of one partition.
-type Ask struct {
+// FetchParams holds the fetch parameters of one partition.
+type FetchParams struct {
 	Offset           record.Offset
 	LogStart         record.Offset // a follower's log start offset, or -1
 	MaxBytes         int32
@@ -38,7 +38,7 @@ type Ask struct {
 
 // capacity returns the limit on record bytes. It is at least 1, because the first batch is
 // returned regardless of the limit.
-func (a *Ask) capacity() int64 { return max(int64(a.MaxBytes), 1) }
+func (a *FetchParams) capacity() int64 { return max(int64(a.MaxBytes), 1) }
 
 // sentOffsets holds a partition's offsets as last sent to the fetcher.
 type sentOffsets struct {
@@ -53,7 +53,7 @@ func (t *sentOffsets) invalidate() { t.highWatermark, t.logStart = -2, -2 }
 // Entry is one partition of a session. It is ready if it may have changed, so that the next response must
 // examine it, and otherwise idle.
 type Entry struct {
-	Ask
+	FetchParams
 	// Found is the number of bytes available for the entry while its fetch is delayed. The
 	// fetch handler maintains it.
 	Found int64
@@ -127,13 +127,13 @@ func (e *Entry) MarkFailed() { e.sent.invalidate() }
 
 // update replaces the fetch parameters and makes the entry ready. If a follower's offset did not advance, or
 // its leader epoch changed, it has discarded the last response, so the offsets are sent again.
-func (e *Entry) update(params Ask) {
+func (e *Entry) update(params FetchParams) {
 	isFollower := e.session.peer != noPeer
 	if isFollower && (params.LeaderEpoch != e.LeaderEpoch || params.Offset <= e.Offset) {
 		e.sent.invalidate()
 	}
 	e.session.capacity += params.capacity() - e.capacity()
-	e.Ask = params
+	e.FetchParams = params
 	e.held, e.advanced = false, false
 	e.session.markReady(e)
 }

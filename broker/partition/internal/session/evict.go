@@ -38,7 +38,7 @@ func (r rank) compare(q rank) int {
 // makeRoom evicts sessions, where that is needed and allowed, and reports whether the session that req would create
 // then fits in the cache. The cache limits the number of sessions (Slots) and their total weight, an estimate of their
 // memory in units of one partition. peer is the follower that sent req, or noPeer for a consumer.
-func (c *Cache) makeRoom(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Out) bool {
+func (c *Cache) makeRoom(req *kmsg.FetchRequest, peer metadata.NodeID, now clock.Instant, out *Output) bool {
 	weight, size := requestWeight(req), 0
 	for i := range req.Topics {
 		size += len(req.Topics[i].Partitions)
@@ -57,7 +57,7 @@ func (c *Cache) makeRoom(req *kmsg.FetchRequest, peer metadata.NodeID, now clock
 
 // evict evicts one session in favour of a session of rank r, and reports whether it found one. It prefers the
 // least recently used session, if that has been idle for EvictAfter.
-func (c *Cache) evict(r rank, now clock.Instant, out *Out) bool {
+func (c *Cache) evict(r rank, now clock.Instant, out *Output) bool {
 	victim := c.lru.Front()
 	if victim == nil {
 		return false

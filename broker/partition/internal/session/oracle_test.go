@@ -237,7 +237,7 @@ func (m *machine) Fetch(t *rapid.T) {
 	if !done {
 		m.twins[got] = want
 	} else if got.ID() == 0 {
-		m.cache.Close(got, &Out{})
+		m.cache.Close(got, &Output{})
 	}
 }
 
@@ -263,7 +263,7 @@ func (m *machine) wake(t *rapid.T, must bool) {
 		if done {
 			s.SetDelayed(false)
 			if s.ID() == 0 {
-				m.cache.Close(s, &Out{})
+				m.cache.Close(s, &Output{})
 			}
 		}
 		return done

@@ -66,7 +66,7 @@ func nameOf(e *Entry) string {
 // begin takes in a request. It returns the session, and what it has to tell if
 // that ends the wait; otherwise the session waits.
 func (v *server) begin(req *kmsg.FetchRequest, peer metadata.NodeID) (s *Session, answers []answer, done bool, err error) {
-	var out Out
+	var out Output
 	s, err = v.cache.Begin(req, peer, v.now, &out)
 	for _, ended := range append(out.Ended, s) {
 		v.waiting = slices.DeleteFunc(v.waiting, func(w *Session) bool { return w == ended })

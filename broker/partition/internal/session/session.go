@@ -146,8 +146,8 @@ func (s *Session) markAllReady() {
 }
 
 // add initializes e and adds it to the session as ready.
-func (s *Session) add(e *Entry, topic *Topic, index int32, params Ask) {
-	*e = Entry{session: s, topic: topic, index: index, Ask: params, ready: true}
+func (s *Session) add(e *Entry, topic *Topic, index int32, params FetchParams) {
+	*e = Entry{session: s, topic: topic, index: index, FetchParams: params, ready: true}
 	e.sent.invalidate()
 	s.ready.PushBack(e, &e.queueLink)
 	s.size++

@@ -138,7 +138,7 @@ func (s *story) print(w *Session, answers []answer) {
 	}
 	s.sb.WriteString("\n")
 	if w.ID() == 0 {
-		var out Out
+		var out Output
 		s.cache.Close(w, &out)
 	}
 }

@@ -7,7 +7,7 @@ func streamOf(partitions int) (*Session, []Watch) {
 	s, watches := &Session{peer: 2, StreamedBytes: 1}, make([]Watch, partitions)
 	for i := range watches {
 		e := new(Entry)
-		s.add(e, nil, int32(i), Ask{})
+		s.add(e, nil, int32(i), FetchParams{})
 		watches[i].Add(e)
 	}
 	return s, watches

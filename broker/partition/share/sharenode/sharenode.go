@@ -46,7 +46,7 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchM
 
 	handle := func(r wiring.Request) {
 		if _, isClient := admission.ClientOf(r); isClient {
-			m.HandleRequest(r.Caller, r.Request, n.Moment())
+			m.HandleRequest(r.Caller, r.Request, n.EventTime())
 			return
 		}
 		for _, k := range sharestate.Reminded(r.Body) {
@@ -58,7 +58,7 @@ func New(n *wiring.Node, coordinators *hosting.Set, acls *admission.ACLs, fetchM
 	n.Handlers.Register(kmsg.ShareAcknowledge, handle)
 	return c, wiring.Hooks{
 		NextWake: m.NextWake, Wake: m.Wake, Flush: c.flush, HasWork: m.HasWork, ConnClosed: m.ConnClosed, SetLease: m.SetLeaseEnd, Sample: c.sample,
-		Response: func(r wiring.Response) { m.HandleResponse(r.Seq, r.Message(), r.Err, n.Moment()) },
+		Response: func(r wiring.Response) { m.HandleResponse(r.Seq, r.Message(), r.Err, n.EventTime()) },
 		Start:    func() { m.Start(n.Image(), *n.Config) },
 		Apply:    func(d metadata.Delta) { m.SetImage(n.Image(), d, *n.Config) },
 	}
@@ -80,21 +80,21 @@ func (c *Component) flush() bool {
 		return false
 	}
 	n := c.node
-	out := c.Manager.Flush(n.Moment())
-	n.Out.Replies = append(n.Out.Replies, out.Replies...)
-	n.Out.Lines = append(n.Out.Lines, out.Lines...)
+	out := c.Manager.Flush(n.EventTime())
+	n.Output.Replies = append(n.Output.Replies, out.Replies...)
+	n.Output.LogEntries = append(n.Output.LogEntries, out.LogEntries...)
 	for _, j := range out.Jobs {
 		n.Submit(j)
 	}
 	for _, f := range out.ReadFailures {
-		n.Table.ReadFailed(f.Log, f.Err, n.Moment(), n.Out)
+		n.Table.ReadFailed(f.Log, f.Err, n.EventTime(), n.Output)
 	}
 	for _, p := range out.Confirm {
-		n.Table.Confirm(p.Topic, p.Partition, n.Moment(), n.Out)
+		n.Table.Confirm(p.Topic, p.Partition, n.EventTime(), n.Output)
 	}
 	for _, call := range out.Calls {
 		if call.To == share.Controller {
-			n.CallController(call.Request.Body, func(resp kmsg.Response) { c.Manager.HandleResponse(call.Seq, resp, nil, n.Moment()) })
+			n.CallController(call.Request.Body, func(resp kmsg.Response) { c.Manager.HandleResponse(call.Seq, resp, nil, n.EventTime()) })
 		} else {
 			n.Call(call.To, call.Seq, call.Request)
 		}

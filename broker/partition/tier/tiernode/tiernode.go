@@ -110,7 +110,7 @@ func (c *Component) flush() bool {
 	if !c.manager.HasWork() && c.manager.NextWake() > n.Now() {
 		return false
 	}
-	out := n.Table.FlushTier(n.Moment(), n.Out)
+	out := n.Table.FlushTier(n.EventTime(), n.Output)
 	for _, task := range out.Tasks {
 		c.queue.Submit(task)
 		c.Poll()
@@ -123,7 +123,7 @@ func (c *Component) flush() bool {
 		if c.queue != nil {
 			req.Store = c.queue.StoreID()
 		}
-		n.CallController(req, func(kmsg.Response) { c.manager.CommitDone(n.Moment()) })
+		n.CallController(req, func(kmsg.Response) { c.manager.CommitDone(n.EventTime()) })
 	}
 	return true
 }
@@ -133,7 +133,7 @@ func (c *Component) Poll() {
 	if !c.active() {
 		return
 	}
-	var out objectqueue.Out
+	var out objectqueue.Output
 	c.queue.Poll(c.node.Now(), &out)
 	for _, s := range out.Started {
 		c.cfg.Objects.Start(s.ID, s.Task)
@@ -145,16 +145,16 @@ func (c *Component) TaskDone(res objstore.Result) {
 	if !c.active() {
 		return
 	}
-	var out objectqueue.Out
+	var out objectqueue.Output
 	c.queue.Done(res, c.node.Now(), &out)
 	if objstore.StoreFailed(res.Err) {
 		c.manager.StoreFailed()
 	}
 	status := c.queue.TransferStatus(c.node.Now())
 	c.usable = status.FailingFor < maxRejection || objstore.Retriable(status.Err) && status.FailingFor < maxOutage
-	c.node.Out.Lines = append(c.node.Out.Lines, out.Lines...)
+	c.node.Output.LogEntries = append(c.node.Output.LogEntries, out.LogEntries...)
 	for _, f := range out.Finished {
-		c.manager.TaskDone(f.Task.(tier.Task), f.Output, f.Err, c.node.Moment())
+		c.manager.TaskDone(f.Task.(tier.Task), f.Output, f.Err, c.node.EventTime())
 	}
 	c.Poll()
 }

@@ -61,7 +61,7 @@ func (s *shard) Replay(e coordination.Entry) error {
 }
 
 // Handle implements coordination.Shard.
-func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.Moment, fx *coordination.Effects) {
+func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.EventTime, fx *coordination.Effects) {
 	s.store.rollback.wall = at.Wall
 	resp, records := s.store.serve(r.Body.(*kmsg.DescribeClusterRequest))
 	if len(records) > 0 {
@@ -71,21 +71,21 @@ func (s *shard) Handle(caller wire.Caller, r *wire.Request, at coordination.Mome
 }
 
 // Start implements coordination.Shard.
-func (s *shard) Start(image metadata.Image, at coordination.Moment, _ *coordination.Effects) {
+func (s *shard) Start(image metadata.Image, at coordination.EventTime, _ *coordination.Effects) {
 	s.store.rollback.observe(image, at.Wall)
 	s.store.noteElection(image)
 }
 
 // SetImage implements coordination.Shard.
-func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at coordination.Moment, _ *coordination.Effects) {
+func (s *shard) SetImage(image metadata.Image, _ metadata.Delta, at coordination.EventTime, _ *coordination.Effects) {
 	s.store.rollback.observe(image, at.Wall)
 	s.store.noteElection(image)
 }
 
 // The registry has no timers.
 
-func (*shard) NextWake() clock.Instant                         { return clock.Never }
-func (*shard) Wake(coordination.Moment, *coordination.Effects) {}
+func (*shard) NextWake() clock.Instant                            { return clock.Never }
+func (*shard) Wake(coordination.EventTime, *coordination.Effects) {}
 
 // result is the outcome of an operation: its response, and the records that make it true.
 type result struct {

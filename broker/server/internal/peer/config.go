@@ -27,7 +27,7 @@ func (c Config) Validate() error {
 		{"MinBackoff", int64(c.MinBackoff)},
 		{"MaxBackoff", int64(c.MaxBackoff)},
 		{"RefusedBackoff", int64(c.RefusedBackoff)},
-		{"TwinBackoff", int64(c.TwinBackoff)}, // the wait before a report of a duplicate node id is confirmed
+		{"DuplicateBackoff", int64(c.DuplicateBackoff)}, // the wait before a report of a duplicate node id is confirmed
 		{"MaxOpen", int64(c.MaxOpen)},
 		{"MaxQueued", int64(c.MaxQueued)},
 		{"MaxResponse", int64(c.MaxResponse)},

@@ -19,7 +19,7 @@ type duplicateNode struct {
 
 // watchDuplicate checks whether the peer at the other end of l has reported, in its handshake, another process with
 // this node's id. The first report is not logged, because it is usually about this node's previous process, which the
-// peer forgets within Config.TwinBackoff. So watchDuplicate repeats the handshake on a new connection at that interval,
+// peer forgets within Config.DuplicateBackoff. So watchDuplicate repeats the handshake on a new connection at that interval,
 // until the reports end. The caller must call stop when the connection ends.
 func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	address := l.state.Duplicate()
@@ -31,7 +31,7 @@ func (l *link) watchDuplicate(ctx context.Context) (stop func()) {
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for address != "" && ctx.Err() == nil {
-			sleep(ctx, l.client.cfg.TwinBackoff)
+			sleep(ctx, l.client.cfg.DuplicateBackoff)
 			probe := newLink(l.client, l.peer, l.kind, l.dialer)
 			_ = probe.connect(ctx, func() { // a failed probe is repeated
 				address = probe.state.Duplicate()

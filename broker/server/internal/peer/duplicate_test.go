@@ -14,7 +14,7 @@ import (
 // as long as the other is heard.
 func TestAProcessIsToldThatAnotherHasItsID(t *testing.T) {
 	cfg := quick()
-	cfg.TwinBackoff = 5 * time.Millisecond
+	cfg.DuplicateBackoff = 5 * time.Millisecond
 	first := callAs(t, cfg, wire.PeerHello{ClusterID: "cluster", Node: 1, Incarnation: metadata.IncarnationID{1}, Address: "here:1"})
 	heard := make(chan struct{}, 1<<16)
 	var peers []wire.Peer

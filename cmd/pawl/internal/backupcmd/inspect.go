@@ -78,13 +78,13 @@ Exits with 1 if an object is missing, truncated or changed.`,
 		if err != nil {
 			return err
 		}
-		return errors.Join(damageError(results, id == ""), a.Print(results, func(w io.Writer) { printVerified(w, results) }))
+		return errors.Join(corruptionError(results, id == ""), a.Print(results, func(w io.Writer) { printVerified(w, results) }))
 	}
 	return cmd
 }
 
-// damageError says what to do about the damaged backups, or is nil if there are none. all is false with --id.
-func damageError(results []backup.Verified, all bool) error {
+// corruptionError says what to do about the damaged backups, or is nil if there are none. all is false with --id.
+func corruptionError(results []backup.Verified, all bool) error {
 	var manifests []string
 	for _, r := range results {
 		if len(r.Problems) > 0 {

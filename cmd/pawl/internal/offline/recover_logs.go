@@ -205,7 +205,7 @@ func olderMetadataAdvice(id storage.LogID) string {
 
 // addLog counts a log as intact, or adds it to p.Partitions with what it has lost.
 func (p *logsPlan) addLog(cat catalog, l *storage.SalvagedLog, lastCopy bool) error {
-	intact := !l.Damaged && !l.EndUnknown && !l.StartUnknown
+	intact := !l.Corrupt && !l.EndUnknown && !l.StartUnknown
 	// A log whose loss the operator accepted in an earlier recovery also counts as intact.
 	if intact || l.Accepted {
 		p.IntactPartitions++

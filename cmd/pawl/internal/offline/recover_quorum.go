@@ -98,7 +98,7 @@ func readSurvivor(fsys vfs.FS) (host.Identity, *quorumrecovery.Directory, error)
 	switch {
 	case errors.Is(err, quorum.ErrNoLog):
 		err = fmt.Errorf("%w; it joins a recovered quorum as it is, and cannot be the source of one; if it has several data directories, list all of them", err)
-	case errors.Is(err, quorum.ErrCorrupt), errors.As(err, new(*storage.DamageError)):
+	case errors.Is(err, quorum.ErrCorrupt), errors.As(err, new(*storage.CorruptionError)):
 		err = fmt.Errorf("%w; recover the quorum on another node or from a backup", err)
 	case err == nil && node.Node() != identity.Node:
 		err = fmt.Errorf("%s belongs to node %d, but the metadata log to node %d", metaFileName, identity.Node, node.Node())

@@ -54,7 +54,7 @@ func Load(base string) (*Change, error) {
 	}
 	c := &Change{}
 	for _, name := range strings.FieldsFunc(tracked+untracked, func(r rune) bool { return r == 0 }) {
-		if !slices.Contains(simulated, module+name) || strings.HasPrefix(module+name, leverPackage) {
+		if !slices.Contains(simulated, module+name) || strings.HasPrefix(module+name, switchPackage) {
 			if filepath.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") {
 				c.Unmeasured = append(c.Unmeasured, name+": not in the simulator")
 			}

@@ -11,7 +11,7 @@ import (
 
 // simulator stands in for pawlsim. It prints its counters.
 const simulator = `package main
-import ("os"; "` + module + `core"; "` + leverPackage + `")
+import ("os"; "` + module + `core"; "` + switchPackage + `")
 func main() {
 	if core.F(1)+core.F(2) != 3 { panic("wrong result") }
 	for _, n := range mutantswitch.Asked()[1:] { os.Stdout.Write([]byte{byte(n)}) }
@@ -53,7 +53,7 @@ func run(t *testing.T, name string, args ...string) string {
 
 // enterRepository changes to a new repository with one commit.
 func enterRepository(t *testing.T) {
-	mutantswitch, err := os.ReadFile("../../../mutants/mutantswitch/lever.go")
+	mutantswitch, err := os.ReadFile("../../../mutants/mutantswitch/mutantswitch.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func enterRepository(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	write(t, "go.mod", "module "+strings.TrimSuffix(module, "/")+"\ngo 1.26\n")
-	write(t, "sim/mutants/mutantswitch/lever.go", string(mutantswitch))
+	write(t, "sim/mutants/mutantswitch/mutantswitch.go", string(mutantswitch))
 	write(t, "cmd/pawlsim/main.go", simulator)
 	write(t, "cmd/pawl/main.go", `package main; import "`+module+`core"; func main() { core.F(1) }`)
 	write(t, "core/a.go", core)

@@ -12,8 +12,8 @@ import (
 	"github.com/pawlbroker/pawl/sim/mutants"
 )
 
-// leverPackage has the counters of pawlsim mutate. Unlike those of go build -cover, they can count conditions.
-const leverPackage = module + "sim/mutants/mutantswitch"
+// switchPackage has the counters of pawlsim mutate. Unlike those of go build -cover, they can count conditions.
+const switchPackage = module + "sim/mutants/mutantswitch"
 
 // Point is a changed statement, or one outcome of a changed condition.
 type Point struct {
@@ -60,7 +60,7 @@ func (c *Change) instrument(name, text string, changed map[int]bool) error {
 		}
 	}
 	if len(in.inserted) > 0 {
-		in.inserted[syntax.Name.End()] = fmt.Sprintf("; import _mutantswitch %q", leverPackage)
+		in.inserted[syntax.Name.End()] = fmt.Sprintf("; import _mutantswitch %q", switchPackage)
 	}
 	var out strings.Builder
 	for i := range len(text) {

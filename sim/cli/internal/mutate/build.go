@@ -131,5 +131,5 @@ func withSilentAssertions(root string) ([]byte, error) {
 		return nil, errAssert
 	}
 	s := strings.Replace(string(text), old, "	if !ok && !mutantswitch.Silent(what) {\n", 1)
-	return []byte(strings.Replace(s, "package assert\n", "package assert"+importLever+"\n", 1)), nil
+	return []byte(strings.Replace(s, "package assert\n", "package assert"+importSwitch+"\n", 1)), nil
 }

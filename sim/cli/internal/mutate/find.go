@@ -289,7 +289,7 @@ func (f *finder) isPointer(e ast.Expr) bool {
 
 // comparisons describes the mutants of each comparison: the function of package mutantswitch that implements them,
 // the operator of the first mutant, and how the second shifts the bound.
-var comparisons = map[token.Token]struct{ leverFunc, otherOp, shift string }{
+var comparisons = map[token.Token]struct{ switchFunc, otherOp, shift string }{
 	token.LSS: {"Less", "<=", "- 1"}, token.LEQ: {"AtMost", "<", "+ 1"},
 	token.GTR: {"More", ">=", "+ 1"}, token.GEQ: {"AtLeast", ">", "- 1"},
 }
@@ -304,7 +304,7 @@ func (f *finder) shiftBound(b *ast.BinaryExpr) {
 	// mutantswitch.Less with n, a and b: text can only be inserted, so the operator is put in a comment.
 	n := f.addMutant(b, "%s uses %s", f.quote(b), form.otherOp)
 	f.addMutant(b, "%s has its bound %s", f.quote(b), form.shift)
-	f.wrap(b.Pos(), b.End(), "mutantswitch."+form.leverFunc+"("+n+", ", ")")
+	f.wrap(b.Pos(), b.End(), "mutantswitch."+form.switchFunc+"("+n+", ", ")")
 	f.wrap(b.OpPos, b.OpPos+token.Pos(len(b.Op.String())), ", /*", "*/")
 }
 
@@ -331,12 +331,12 @@ func (f *finder) shiftSum(b *ast.BinaryExpr) {
 		return
 	}
 	// The mutant adds one, except that it takes one from x+1, as if the +1 had been forgotten.
-	leverFunc, direction := "Up", "more"
+	switchFunc, direction := "Up", "more"
 	if v := f.pkg.TypesInfo.Types[b.Y].Value; b.Op == token.ADD && v != nil && constant.Compare(v, token.EQL, constant.MakeInt64(1)) {
-		leverFunc, direction = "Down", "less"
+		switchFunc, direction = "Down", "less"
 	}
 	n := f.addMutant(b, "%s is one %s", f.quote(b), direction)
-	f.wrap(b.Pos(), b.End(), "mutantswitch."+leverFunc+"("+n+", ", ")")
+	f.wrap(b.Pos(), b.End(), "mutantswitch."+switchFunc+"("+n+", ", ")")
 }
 
 func (f *finder) isInteger(e ast.Expr) bool {

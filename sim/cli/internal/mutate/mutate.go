@@ -25,8 +25,8 @@ import (
 
 const (
 	module = "github.com/pawlbroker/pawl/"
-	// importLever follows the package clause on its line, which keeps the line numbers.
-	importLever = `; import "` + module + `sim/mutants/mutantswitch"`
+	// importSwitch follows the package clause on its line, which keeps the line numbers.
+	importSwitch = `; import "` + module + `sim/mutants/mutantswitch"`
 )
 
 // offlineToolFiles lists the files that only offline commands use. They are not mutated.
@@ -85,7 +85,7 @@ func (f *sourceFile) rewritten(mutants []Mutant) []byte {
 	if len(insertions) == 0 {
 		return nil
 	}
-	insertions = append(insertions, insertion{at: f.clauseEnd, text: importLever})
+	insertions = append(insertions, insertion{at: f.clauseEnd, text: importSwitch})
 	slices.SortFunc(insertions, func(a, b insertion) int { return cmp.Or(a.at-b.at, a.order-b.order) })
 	var out []byte
 	copied := 0

@@ -85,9 +85,9 @@ func (s *shrinker) removeFaults() {
 }
 
 func (s *shrinker) removeTurns() {
-	s.minimize(func() int { return len(s.best.Turns) }, func(from, end int) plan.Plan {
+	s.minimize(func() int { return len(s.best.Operations) }, func(from, end int) plan.Plan {
 		p := s.best
-		p.Turns = slices.Delete(slices.Clone(p.Turns), from, end)
+		p.Operations = slices.Delete(slices.Clone(p.Operations), from, end)
 		return p
 	})
 }
@@ -97,7 +97,7 @@ func (s *shrinker) removeClients() {
 	s.minimize(func() int { return len(s.best.Clients()) }, func(from, end int) plan.Plan {
 		p := s.best
 		removed := p.Clients()[from:end]
-		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return slices.Contains(removed, t.Client) })
+		p.Operations = slices.DeleteFunc(slices.Clone(p.Operations), func(t plan.Operation) bool { return slices.Contains(removed, t.Client) })
 		return p
 	})
 }
@@ -144,7 +144,7 @@ func (s *shrinker) shortenLoad() {
 		p.Config.DurationMillis /= 2
 		end := loadDuration(&p)
 		p.Faults = slices.DeleteFunc(slices.Clone(p.Faults), func(f plan.Fault) bool { return f.At > end })
-		p.Turns = slices.DeleteFunc(slices.Clone(p.Turns), func(t plan.Turn) bool { return t.At > end })
+		p.Operations = slices.DeleteFunc(slices.Clone(p.Operations), func(t plan.Operation) bool { return t.At > end })
 		if !s.try(p) {
 			return
 		}
@@ -200,7 +200,7 @@ func decisionTimes(p *plan.Plan) []time.Duration {
 	for _, f := range p.Faults {
 		out = append(out, f.At)
 	}
-	for _, t := range p.Turns {
+	for _, t := range p.Operations {
 		out = append(out, t.At)
 	}
 	slices.Sort(out)
@@ -210,14 +210,14 @@ func decisionTimes(p *plan.Plan) []time.Duration {
 // shiftEarlier returns p with every decision at or after from moved earlier, and the load phase shortened by
 // the same amount.
 func shiftEarlier(p plan.Plan, from, by time.Duration) plan.Plan {
-	p.Faults, p.Turns = slices.Clone(p.Faults), slices.Clone(p.Turns)
+	p.Faults, p.Operations = slices.Clone(p.Faults), slices.Clone(p.Operations)
 	for i := range p.Faults {
 		if f := &p.Faults[i]; f.At >= from {
 			f.At -= by
 		}
 	}
-	for i := range p.Turns {
-		if t := &p.Turns[i]; t.At >= from {
+	for i := range p.Operations {
+		if t := &p.Operations[i]; t.At >= from {
 			t.At -= by
 		}
 	}

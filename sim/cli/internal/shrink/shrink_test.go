@@ -22,13 +22,13 @@ func TestWhatAFailureNeedsIsLeft(t *testing.T) {
 	for i := range 100 {
 		at := time.Duration(i) * 100 * time.Millisecond
 		p.Faults = append(p.Faults, plan.Fault{Kind: swarm.Pause, N: uint64(i), At: at, On: int64(i%5 + 1), For: time.Second})
-		p.Turns = append(p.Turns, plan.Turn{Client: "reader-" + string(rune('0'+i%4)), N: uint64(i), At: at})
+		p.Operations = append(p.Operations, plan.Operation{Client: "reader-" + string(rune('0'+i%4)), N: uint64(i), At: at})
 	}
 	runs := 0
 	got := shrink.Shrink(p, func(p plan.Plan) (plan.Plan, bool) {
 		runs++
 		return p, slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.N == 31 && f.For > 100*time.Millisecond }) &&
-			slices.ContainsFunc(p.Turns, func(t plan.Turn) bool { return t.N == 70 })
+			slices.ContainsFunc(p.Operations, func(t plan.Operation) bool { return t.N == 70 })
 	})
 	const want = `pawlsim plan 1
 seed 1
@@ -60,8 +60,8 @@ func TestASmallRunFailsAsALargeOneDoes(t *testing.T) {
 		t.Fatal("every operation has an outcome")
 	}
 	small := shrink.Shrink(large, try)
-	if len(small.Faults) > 1 || len(small.Turns) > 2 {
-		t.Errorf("from %d faults and %d turns to\n%s", len(large.Faults), len(large.Turns), &small)
+	if len(small.Faults) > 1 || len(small.Operations) > 2 {
+		t.Errorf("from %d faults and %d turns to\n%s", len(large.Faults), len(large.Operations), &small)
 	}
 	again, err := plan.Read(strings.NewReader(small.String()))
 	if err != nil {

@@ -99,7 +99,7 @@ func (c *checker) observeProgress(m *cluster.Machine, req *broker.Request) {
 
 // checkAvailability bounds the time in which a healthy partition commits.
 // following has the intact replicas that follow this leader and, if they are in its ISR, know that.
-func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Glance, following nodeSet) {
+func (c *checker) checkAvailability(m *cluster.Machine, leader *partition.Summary, following nodeSet) {
 	l, now := c.leaders[m.Index][leader.Log], c.now()
 	if l == nil || !leader.Leads || leader.PartitionEpoch != l.state.Epoch {
 		return

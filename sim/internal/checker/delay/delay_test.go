@@ -345,7 +345,7 @@ func TestAQuorumCommitArmsTheBoundOnlyOnceNoFollowerBacksOff(t *testing.T) {
 	f.leaders[leader.Index][logOf(&p)], f.inspectedAt = l, f.now()
 	f.machines[leader.Index].disturbedUntil = f.now() - 1
 	isArmed := func(highWatermark record.Offset) bool {
-		status := partition.Glance{Log: logOf(&p), Leads: true, PartitionEpoch: p.Epoch, HighWatermark: highWatermark, LogEnd: highWatermark + 1}
+		status := partition.Summary{Log: logOf(&p), Leads: true, PartitionEpoch: p.Epoch, HighWatermark: highWatermark, LogEnd: highWatermark + 1}
 		f.checkAvailability(leader, &status, setOf(p.Replicas...))
 		return l.armedAt <= f.now()
 	}

@@ -25,7 +25,7 @@ func (c *checker) checkCommits() {
 
 // status returns the state of a node's replica, or false if it cannot serve. If the node runs but the replica is not
 // open, is corrupt or has a full directory, it also records a disturbance of the partition.
-func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status partition.Glance, ok bool) {
+func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status partition.Summary, ok bool) {
 	if node == metadata.NoNode {
 		return status, false
 	}
@@ -33,9 +33,9 @@ func (c *checker) status(node metadata.NodeID, p *metadata.Partition) (status pa
 	if !m.Serving() {
 		return status, false
 	}
-	status, ok = m.Node.Table().Glance(logOf(p))
+	status, ok = m.Node.Table().Summary(logOf(p))
 	isFull := m.DiskWasFull && c.Check.Newest().DirState(node, p.Topic, p.Index).Full
-	if !ok || isFull || status.Damage != nil || status.Repairing {
+	if !ok || isFull || status.Corruption != nil || status.Repairing {
 		recovery := faultRecovery
 		if !ok && !c.Check.Newest().Offline(node, p) {
 			recovery = c.openingRecovery(m)
@@ -89,7 +89,7 @@ func (c *checker) checkPartition(p *metadata.Partition) {
 
 // commitGoal returns the offset that a leader must commit within one round. A fetch ends with its segment, so a burst
 // that fills many small segments takes more rounds.
-func commitGoal(leader *partition.Glance) record.Offset {
+func commitGoal(leader *partition.Summary) record.Offset {
 	const segmentsPerRound = 4
 	if leader.LogEnd-leader.HighWatermark > segmentsPerRound {
 		count := 0

@@ -320,7 +320,7 @@ func (c *checker) mayHaveDivergedReplica(p *metadata.Partition) bool {
 		if node == nil || node.Table() == nil || slices.Contains(p.ISR, id) {
 			return false
 		}
-		status, _ := node.Table().Glance(logOf(p))
+		status, _ := node.Table().Summary(logOf(p))
 		return len(status.Epochs) > 0 && p.MayHaveLost(status.Epochs[len(status.Epochs)-1].Epoch)
 	})
 }

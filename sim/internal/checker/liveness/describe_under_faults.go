@@ -31,7 +31,7 @@ type DescribeProbe struct {
 }
 
 // Start starts the periodic requests.
-func (p *DescribeProbe) Start() { p.Happen(0, 0) }
+func (p *DescribeProbe) Start() { p.HandleEvent(0, 0) }
 
 // Retire stops the periodic requests.
 func (p *DescribeProbe) Retire() { p.retired = true }
@@ -39,9 +39,9 @@ func (p *DescribeProbe) Retire() { p.retired = true }
 // Idle reports whether no request is in flight.
 func (p *DescribeProbe) Idle() bool { return !p.inFlight }
 
-// Happen is the kernel's timer callback. It sends a request unless one is in flight, and
+// HandleEvent is the kernel's timer callback. It sends a request unless one is in flight, and
 // sets the next timer.
-func (p *DescribeProbe) Happen(kernel.EventType, uint64) {
+func (p *DescribeProbe) HandleEvent(kernel.EventType, uint64) {
 	if p.retired {
 		return
 	}

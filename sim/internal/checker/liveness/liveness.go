@@ -55,8 +55,8 @@ type Prober struct {
 	producer     record.Producer // the probe's producer id and epoch
 }
 
-// Happen is the kernel's timer callback. It ends the retry backoff.
-func (c *Prober) Happen(kernel.EventType, uint64) { c.backingOff = false }
+// HandleEvent is the kernel's timer callback. It ends the retry backoff.
+func (c *Prober) HandleEvent(kernel.EventType, uint64) { c.backingOff = false }
 
 // The ports of a simulated node's listeners.
 const (

@@ -19,7 +19,7 @@ func (c dirAssignmentChecker) ImageChanged(m *cluster.Machine) {
 		return
 	}
 	image := m.Node.Image()
-	m.Node.Table().Glances(func(status partition.Glance) {
+	m.Node.Table().Summaries(func(status partition.Summary) {
 		if status.Removed && status.Leader == metadata.NoNode { // it has no assignment, and serves nothing
 			return
 		}

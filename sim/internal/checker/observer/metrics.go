@@ -32,7 +32,7 @@ func (c metricsChecker) Stepped(m *cluster.Machine, ev broker.Event) {
 		counts.requests++
 	case broker.JobDone:
 		// An early result is followed by the final one for the same append, so only the latter counts.
-		if j, ok := ev.Job.(job.Append); ok && !ev.Early && ev.Err == nil {
+		if j, ok := ev.Job.(job.Append); ok && !ev.Unsynced && ev.Err == nil {
 			counts.appends++
 			for _, b := range j.Batches {
 				counts.appendBytes += int64(len(b))

@@ -19,7 +19,7 @@ func (c openReplicasChecker) ImageChanged(m *cluster.Machine) {
 		return
 	}
 	image := m.Node.Image()
-	m.Node.Table().Glances(func(status partition.Glance) {
+	m.Node.Table().Summaries(func(status partition.Summary) {
 		p, exists := image.Partition(status.Log.Topic, status.Log.Partition)
 		// A replica that a reassignment has removed may stay open to keep its records. It serves nothing.
 		if !exists || !slices.Contains(p.Replicas, m.NodeID()) && !status.Removed {

@@ -89,7 +89,7 @@ func (c *remedyChecker) Replied(m *cluster.Machine, _ broker.Caller, resp wire.R
 
 func (c *remedyChecker) Stepped(m *cluster.Machine, _ broker.Event) {
 	p := &c.processes[m.Index]
-	fencesItself := m.Node.Table().Unreachable()
+	fencesItself := m.Node.Table().ShouldSelfFence()
 	if fencesItself && !p.fencesItself && !p.isCutOff(m) {
 		c.Check.Violate(replication.CheckNeedlessSelfFencing, "%s fences itself at metadata offset %d", m.Name, m.Node.Image().Offset())
 	}

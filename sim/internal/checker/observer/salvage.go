@@ -204,8 +204,8 @@ func readLogs(disk *simdisk.Disk, segments map[string]int64) (map[storage.LogID]
 	for _, l := range recovered.Logs {
 		// A salvaged log may still report its corruption. That is no error once the operator has accepted the
 		// loss.
-		if mark, _ := l.SalvageMark(); l.Damage != nil && !mark.Accepted {
-			return nil, l.Damage
+		if mark, _ := l.SalvageMark(); l.Corruption != nil && !mark.Accepted {
+			return nil, l.Corruption
 		}
 		names := l.View.Files()
 		for i, segment := range slices.Collect(l.View.Segments()) {

@@ -106,9 +106,9 @@ func serveSalvaged(disk *simdisk.Disk, objects *simstore.Store, cfg broker.Confi
 	for _, status := range node.Table().Status() {
 		i := slices.IndexFunc(plan.Logs, func(l storage.SalvagedLog) bool { return l.ID == status.Log })
 		belowPlannedEnd := i >= 0 && status.HighWatermark < plan.Logs[i].End
-		if status.Damage != nil || !status.Leads || belowPlannedEnd {
+		if status.Corruption != nil || !status.Leads || belowPlannedEnd {
 			return fmt.Errorf("%s-%d has high watermark %d, leads=%t, corruption=%v",
-				status.Topic, status.Log.Partition, status.HighWatermark, status.Leads, status.Damage)
+				status.Topic, status.Log.Partition, status.HighWatermark, status.Leads, status.Corruption)
 		}
 	}
 	return nil

@@ -29,11 +29,11 @@ import (
 
 // Member is the identity of a group member, as the client knows it.
 type Member struct {
-	Group    string
-	ID       string // member id, assigned by the coordinator
-	Instance string // group.instance.id of a static member, or empty
-	Twin     bool   // another process has the same instance id and may fence this one at any time
-	Mixed    bool   // the group may switch between the classic and the consumer protocol
+	Group     string
+	ID        string // member id, assigned by the coordinator
+	Instance  string // group.instance.id of a static member, or empty
+	Duplicate bool   // another process has the same instance id and may fence this one at any time
+	Mixed     bool   // the group may switch between the classic and the consumer protocol
 }
 
 // ownerName identifies a member as an owner of partitions. All member ids of a static
@@ -153,7 +153,7 @@ func (c *Checker) Assigned(m Member, resp Confirmation, partitions []int32) {
 	c.members[memberKey{m.Group, m.ID}] = resp
 	// A member that shares its instance id may already be fenced. Its entry keeps the generation but has no times,
 	// so that hasDefiniteMember ignores it.
-	if m.Twin {
+	if m.Duplicate {
 		c.members[memberKey{m.Group, m.ID}] = Confirmation{Generation: resp.Generation}
 	}
 	if m.Instance != "" {
@@ -179,7 +179,7 @@ func (c *Checker) Assigned(m Member, resp Confirmation, partitions []int32) {
 		if state.last.id != m.ID {
 			state.last = assignment{m.ownerName(), m.ID, resp}
 		}
-		if until <= resp.Heard || m.Twin {
+		if until <= resp.Heard || m.Duplicate {
 			continue // it may already be expired or fenced
 		}
 		for _, existing := range state.claims {
@@ -222,7 +222,7 @@ func (c *Checker) resetGroup(group string) {
 // Evicted records that a member received an error that says it is not in the group. That
 // is a violation if its session, last confirmed by resp, cannot have expired.
 func (c *Checker) Evicted(m Member, resp Confirmation, received clock.Instant, errorName string) {
-	if !m.Twin && !resp.MayHaveExpired(received) && !c.Loose() {
+	if !m.Duplicate && !resp.MayHaveExpired(received) && !c.Loose() {
 		c.Violate("live members are not evicted", "%s: %s, a member of generation %d until at least %v, received %s",
 			m.Group, m.ID, resp.Generation, time.Duration(resp.earliestExpiry()), errorName)
 	}

@@ -44,8 +44,8 @@ type Checker struct {
 	// Exempt holds the exemptions of the run, for all checkers.
 	Exempt *exempt.Set
 
-	// Damage has the corruption that a single node has reported for each partition.
-	Damage map[history.Partition]string
+	// Corruption has the corruption that a single node has reported for each partition.
+	Corruption map[history.Partition]string
 
 	// Unclean counts unclean leader elections.
 	Unclean int64
@@ -63,11 +63,11 @@ type Checker struct {
 
 // New returns a checker for a cluster of the given size.
 func New(nodes int) *Checker {
-	c := &Checker{Exempt: exempt.NewSet(), Damage: map[history.Partition]string{}}
+	c := &Checker{Exempt: exempt.NewSet(), Corruption: map[history.Partition]string{}}
 	model := newClusterModel(c, nodes)
 	remotes := map[storage.LogID]*remoteModel{}
 	c.clusterModel = model
-	c.faultTracker = &faultTracker{clusterModel: model, damage: c.Damage}
+	c.faultTracker = &faultTracker{clusterModel: model, damage: c.Corruption}
 	c.groupChecker = &groupChecker{
 		clusterModel: model, offsetsTopics: map[metadata.TopicID]bool{}, replays: map[storage.LogID]*groupReplays{},
 	}

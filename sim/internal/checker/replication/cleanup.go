@@ -276,7 +276,7 @@ func (c *cleanupChecker) auditFiles(replica *replicaState, view storage.View) *c
 // not pass an open transaction, except for records below the local log, which a rebuilt replica never had. Once
 // the replica has all committed records, the offset must not lag behind the first open transaction. Nothing is
 // checked after an unclean election (Diverged).
-func (c *cleanupChecker) checkLastStable(replica *replicaState, status *partition.Glance) {
+func (c *cleanupChecker) checkLastStable(replica *replicaState, status *partition.Summary) {
 	model := c.ModelOf(status.Log)
 	if model == nil || model.Diverged || len(replica.pending.truncations) > 0 {
 		return

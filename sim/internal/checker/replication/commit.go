@@ -82,7 +82,7 @@ func (c *commitChecker) checkProducerState(replica *replicaState, end record.Off
 // observeHighWatermark records a replica's high watermark and, if it has advanced, checks the records
 // below it. Unless sameEpoch is set, it may have advanced in the previous leader epoch. An advance is
 // left for a later call while a truncation is pending, because the model still has the old log.
-func (c *commitChecker) observeHighWatermark(replica *replicaState, status *partition.Glance, sameEpoch bool) {
+func (c *commitChecker) observeHighWatermark(replica *replicaState, status *partition.Summary, sameEpoch bool) {
 	// A node may apply its own unclean election and that of its successor in one step. The checker then
 	// never saw it lead, and has no committed batches for that era. The high watermark may come from that
 	// era, so it is recorded without a check.
@@ -94,7 +94,7 @@ func (c *commitChecker) observeHighWatermark(replica *replicaState, status *part
 	}
 	switch {
 	case status.HighWatermark <= replica.last.highWatermark:
-	case status.Damage != nil && model.electedBetween(replica.node.id, replica.commit.era, model.eraOf(status.LeaderEpoch)+1):
+	case status.Corruption != nil && model.electedBetween(replica.node.id, replica.commit.era, model.eraOf(status.LeaderEpoch)+1):
 		// An offline log has won an unclean election. It serves nothing, and its era begins only if it comes online.
 	case len(replica.pending.truncations) > 0:
 		if j, ok := replica.pending.truncations[0].job.(job.Truncate); ok {

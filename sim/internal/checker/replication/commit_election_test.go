@@ -17,7 +17,7 @@ func (f fixture) awaitJournal(nodeIndex int, afterPowerLoss bool) {
 		f.Unsynced(nodeIndex)
 	}
 	f.JournalVolumeHidden(nodeIndex, true)
-	log := storage.RecoveredLog{ID: f.leader.id, Damage: &storage.DamageError{File: "salvaged", Pos: awaitsJournal}}
+	log := storage.RecoveredLog{ID: f.leader.id, Corruption: &storage.CorruptionError{File: "salvaged", Pos: awaitsJournal}}
 	f.Recovered(nodeIndex, &storage.Recovered{Logs: []storage.RecoveredLog{log}}, false, false)
 }
 

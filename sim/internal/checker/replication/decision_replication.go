@@ -100,7 +100,7 @@ func (c *DecisionChecker) leaderOf(follower *replicaState) *replicaState {
 }
 
 // observeStatus starts the evidence of each leader epoch, and checks each advance of the high watermark within it.
-func (c *DecisionChecker) observeStatus(replica *replicaState, status *partition.Glance) {
+func (c *DecisionChecker) observeStatus(replica *replicaState, status *partition.Summary) {
 	node, e, end := replica.node, &replica.process.evidence, replica.log.end()
 	if !e.isSet || e.epoch != status.LeaderEpoch {
 		*e = epochEvidence{isSet: true, epoch: status.LeaderEpoch, beganAt: c.host.Now(node.index()), epochStart: end, highWatermark: -1}
@@ -109,7 +109,7 @@ func (c *DecisionChecker) observeStatus(replica *replicaState, status *partition
 	e.epochStart, e.reportableEnd = min(e.epochStart, end), max(e.reportableEnd, end)
 	before := e.highWatermark
 	e.highWatermark = status.HighWatermark
-	if status.Damage != nil {
+	if status.Corruption != nil {
 		e.highWatermark = -1
 	}
 	// A log that restarts at an offset takes that as its high watermark. A step that applies metadata may commit under

@@ -54,7 +54,7 @@ func newDecisionFixture(t *testing.T) *decisionFixture {
 }
 
 func (f *decisionFixture) showHighWatermark(nodeIndex int, offset record.Offset) {
-	f.decisions.observeStatus(f.nodes[nodeIndex].replica(f.leader.id), &partition.Glance{HighWatermark: offset})
+	f.decisions.observeStatus(f.nodes[nodeIndex].replica(f.leader.id), &partition.Summary{HighWatermark: offset})
 }
 
 func (f *decisionFixture) progress(from metadata.NodeID, durable record.Offset) *wire.Progress {

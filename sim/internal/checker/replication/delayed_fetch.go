@@ -15,7 +15,7 @@ func (c *statusChecker) checkDelayedFetches(node *nodeState, table *partition.Ta
 		canGrow := false
 		// Add up the bytes that the fetch could return now.
 		for _, part := range fetch.For {
-			status := &part.Glance
+			status := &part.Summary
 			hasReplica := part.Here
 			// The node must have the replica and lead it, unless a follower may serve this fetch.
 			if !hasReplica || status.Leader != node.id && !fetch.Follower {

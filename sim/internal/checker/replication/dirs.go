@@ -98,7 +98,7 @@ func (c *jobChecker) trackResult(node *nodeState, result *job.Result) bool {
 	key := logInDir{result.Dir, id}
 	modelled := node.unmodelledJobs[key] == 0
 	switch {
-	case result.Early: // not the job's final result
+	case result.Unsynced: // not the job's final result
 	case modelled:
 		node.replica(id).process.outstandingJobs--
 	default:
@@ -144,7 +144,7 @@ func (c *jobChecker) relocate(node *nodeState, id storage.LogID, dir job.Dir) *r
 		mark, _ := recovered.SalvageMark()
 		replica.loss.modelInvalid = true
 		replica.loss.mayBeRestored = node.volumeWasHidden && mark.AwaitsJournal
-		if recovered.Damage == nil || recovered.Incomplete || mark.Prefix {
+		if recovered.Corruption == nil || recovered.Incomplete || mark.Prefix {
 			c.recovery.rebuildModel(replica, recovered.View.Start(), recovered.View.End(), recovered.View.Epochs())
 			c.commits.checkLogMatching(replica, 0)
 		}

@@ -16,7 +16,7 @@
 // These terms recur:
 //
 //   - An image is a node's copy of the cluster metadata at one offset of the metadata log.
-//   - A view (storage.View) is a snapshot of a log's segment files, and a status (partition.Glance) is a
+//   - A view (storage.View) is a snapshot of a log's segment files, and a status (partition.Summary) is a
 //     snapshot of a replica's offsets and role.
 //   - The chain hash of a batch covers that batch and all before it. Logs are compared by it.
 //   - An era is a span of leader epochs between two unclean elections. Within an era, no committed record
@@ -27,7 +27,7 @@
 //   - A job is a request from a node to its disk (package job), such as an append or a truncation. It is in
 //     doubt if it failed but may still have changed the disk.
 //   - A replica is electable if it is in the ISR or is an eligible leader replica (ELR, KIP-966).
-//   - A Damage field of a status or of a recovered log is the corruption that keeps the log offline, or nil.
+//   - A Corruption field of a status or of a recovered log is the corruption that keeps the log offline, or nil.
 //
 // Checker lists the checkers of these models. DecisionChecker adds the rules for the decisions that a broker takes alone.
 // Faults excuse some violations; see package exempt.

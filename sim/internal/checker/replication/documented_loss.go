@@ -72,7 +72,7 @@ func (c *commitChecker) noteLostELR(image metadata.Image, old, p *metadata.Parti
 	}
 	topic, _ := image.TopicByID(p.Topic)
 	name := history.Partition{Topic: topic.Name, Index: p.Index}
-	isDamaged := func(node metadata.NodeID) bool { return c.Exempt.Excuses(exempt.Node(node), exempt.Damage()...) }
+	isDamaged := func(node metadata.NodeID) bool { return c.Exempt.Excuses(exempt.Node(node), exempt.Corruption()...) }
 	if !c.uncleanAllowed[name] && slices.ContainsFunc(slices.Concat(old.ISR, old.ELR), isDamaged) {
 		c.Exempt.Grant(exempt.LastCopyLost, exempt.Partition(name))
 	}

@@ -14,7 +14,7 @@ import (
 // It checks that a fault explains each report of corruption.
 type faultTracker struct {
 	*clusterModel
-	damage map[history.Partition]string // Checker.Damage
+	damage map[history.Partition]string // Checker.Corruption
 }
 
 // ProcessExited records that a node's process has exited.

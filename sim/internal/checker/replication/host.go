@@ -32,7 +32,7 @@ type Host struct {
 	// View returns a running node's current view of a log.
 	View func(node int, id storage.LogID) storage.View
 	// Status, if set, returns a running node's current status of a replica, which the checker otherwise sees after each step.
-	Status func(node int, id storage.LogID) (partition.Glance, bool)
+	Status func(node int, id storage.LogID) (partition.Summary, bool)
 	// TopicConfig returns a topic's configuration as a running node knows it now.
 	TopicConfig func(node int, id metadata.TopicID) metadata.TopicConfig
 	// ReadFile returns a file's content without a call to the node's disk.

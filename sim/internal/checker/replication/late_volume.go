@@ -39,7 +39,7 @@ func (c *recoveryChecker) noteAwaitingLogs(node *nodeState, dir job.Dir, recover
 			continue
 		}
 		loss, log := &replica.loss, node.recoveredLogs[logInDir{dir, id}]
-		switch wasMissing := loss.salvaged != nil && loss.salvaged.Damage == nil; {
+		switch wasMissing := loss.salvaged != nil && loss.salvaged.Corruption == nil; {
 		case log != nil && awaits(*log):
 			loss.salvaged = log
 		case log == nil && awaitsMissingLogs:
@@ -63,7 +63,7 @@ func (c *recoveryChecker) isEligible(replica *replicaState) bool {
 // awaitsJournal reports whether a replica is offline only because its journal volume was not mounted.
 func (r *replicaState) awaitsJournal(damage error) bool {
 	var log storage.RecoveredLog
-	errors.As(damage, &log.Damage)
+	errors.As(damage, &log.Corruption)
 	mark, _ := log.SalvageMark()
 	return r.node.volumeWasHidden && mark.AwaitsJournal
 }

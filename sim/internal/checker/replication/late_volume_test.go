@@ -10,7 +10,7 @@ import (
 func TestALateJournalVolumeExcusesNoLoss(t *testing.T) {
 	const awaitsJournal = 8 // the flag of a salvage mark
 	id := storage.LogID{Topic: [16]byte{1}}
-	awaiting := []storage.RecoveredLog{{ID: id, Damage: &storage.DamageError{File: "salvaged", Pos: awaitsJournal}}}
+	awaiting := []storage.RecoveredLog{{ID: id, Corruption: &storage.CorruptionError{File: "salvaged", Pos: awaitsJournal}}}
 	for _, c := range []struct {
 		name      string
 		isLate    bool

@@ -17,7 +17,7 @@ import (
 type nodeState struct {
 	id           metadata.NodeID
 	replicas     map[storage.LogID]*replicaState
-	lastStatuses []partition.Glance // of its partitions at the last Step
+	lastStatuses []partition.Summary // of its partitions at the last Step
 
 	quorum *quorumModel // nil until the running process has recovered its first directory
 
@@ -128,7 +128,7 @@ func (n *nodeState) mayHaveLostUnsynced() bool {
 
 // noteCorruption records corruption that a job has found.
 func (n *nodeState) noteCorruption(result job.Result) {
-	var corruption *storage.DamageError
+	var corruption *storage.CorruptionError
 	if !errors.As(result.Err, &corruption) {
 		return
 	}

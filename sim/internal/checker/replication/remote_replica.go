@@ -57,7 +57,7 @@ func (c *tierChecker) checkEarlierProducers(replica *replicaState) {
 }
 
 // knownLogStart returns the log start offset that follows from a replica's view and its node's metadata.
-func (c *tierChecker) knownLogStart(node *nodeState, status *partition.Glance) record.Offset {
+func (c *tierChecker) knownLogStart(node *nodeState, status *partition.Summary) record.Offset {
 	if c.remotes[status.Log] == nil {
 		return status.View.Start()
 	}
@@ -66,7 +66,7 @@ func (c *tierChecker) knownLogStart(node *nodeState, status *partition.Glance) r
 
 // localStart returns the start offset of a replica's own log. A tiered partition's log start offset comes from the
 // metadata, which may be ahead of a follower's log or behind it.
-func (c *tierChecker) localStart(status *partition.Glance) record.Offset {
+func (c *tierChecker) localStart(status *partition.Summary) record.Offset {
 	if c.remotes[status.Log] != nil {
 		return status.View.Start()
 	}

@@ -94,7 +94,7 @@ func (u *unsavedState) setDue(node *nodeState, due clock.Instant) {
 
 // noteSaveDone takes every result.
 func (c *jobChecker) noteSaveDone(node *nodeState, result *job.Result) {
-	if result.Early || c.Host.Now == nil {
+	if result.Unsynced || c.Host.Now == nil {
 		return
 	}
 	if delaysWatermarks(result.Job) {
@@ -116,7 +116,7 @@ func (c *jobChecker) noteSaveDone(node *nodeState, result *job.Result) {
 }
 
 // noteUnsavedWatermark sets when a high watermark is due that has risen, or whose log has moved to another directory.
-func (c *statusChecker) noteUnsavedWatermark(replica *replicaState, status *partition.Glance) {
+func (c *statusChecker) noteUnsavedWatermark(replica *replicaState, status *partition.Summary) {
 	unsaved := &replica.process.unsaved
 	changed := unsaved.isSet && (status.HighWatermark > unsaved.highWatermark || status.Dir != unsaved.dir)
 	if status.Dir != unsaved.dir {

@@ -17,7 +17,7 @@ type statusChecker struct {
 	jobs    *jobChecker
 	tiers   *tierChecker
 	// onStatus, if set, sees each status once the models reflect it.
-	onStatus func(*replicaState, *partition.Glance)
+	onStatus func(*replicaState, *partition.Summary)
 }
 
 // Step runs the cheap checks after an event, on those of a node's partitions that have changed. It finds
@@ -25,9 +25,9 @@ type statusChecker struct {
 func (c *statusChecker) Step(nodeIndex int, table *partition.Table) {
 	node := c.nodes[nodeIndex]
 	i := 0
-	table.Glances(func(status partition.Glance) {
+	table.Summaries(func(status partition.Summary) {
 		if i == len(node.lastStatuses) {
-			node.lastStatuses = append(node.lastStatuses, partition.Glance{})
+			node.lastStatuses = append(node.lastStatuses, partition.Summary{})
 		}
 		// What clients know can change while the status does not.
 		clientsAhead := c.isSingleNode() && status.HighWatermark < c.clients.Known(history.Partition{Topic: status.Topic, Index: status.Log.Partition})
@@ -49,7 +49,7 @@ func (c *statusChecker) Track(nodeIndex int, table *partition.Table) {
 func (c *statusChecker) Touched(nodeIndex int, table *partition.Table) {
 	node := c.nodes[nodeIndex]
 	for _, id := range node.touched {
-		if status, ok := table.Glance(id); ok {
+		if status, ok := table.Summary(id); ok {
 			c.checkReplica(node, &status)
 		}
 	}
@@ -58,12 +58,12 @@ func (c *statusChecker) Touched(nodeIndex int, table *partition.Table) {
 
 // sameStatus reports whether a partition's status is unchanged. Epochs changes only with
 // the log's start or end, so it is not compared.
-func sameStatus(a, b *partition.Glance) bool {
+func sameStatus(a, b *partition.Summary) bool {
 	return a.Log == b.Log && a.Dir == b.Dir && a.View == b.View &&
 		a.LeaderEpoch == b.LeaderEpoch && a.Leads == b.Leads && a.Settled == b.Settled &&
 		a.LogStart == b.LogStart && a.LastStable == b.LastStable && a.HighWatermark == b.HighWatermark &&
 		a.OnDisk == b.OnDisk && a.LogEnd == b.LogEnd &&
-		a.Damage == b.Damage && a.Repairing == b.Repairing
+		a.Corruption == b.Corruption && a.Repairing == b.Repairing
 }
 
 // CheckAllPartitions runs the checks of Step on all of a node's partitions, and also the expensive ones:
@@ -71,9 +71,9 @@ func sameStatus(a, b *partition.Glance) bool {
 func (c *statusChecker) CheckAllPartitions(nodeIndex int, table *partition.Table) {
 	node := c.nodes[nodeIndex]
 	for _, status := range table.Status() {
-		c.checkReplica(node, &status.Glance)
+		c.checkReplica(node, &status.Summary)
 		c.checkWatermarkDue(node.replica(status.Log), table)
-		if status.Damage == nil {
+		if status.Corruption == nil {
 			replica := node.replica(status.Log)
 			replica.last.hashedAt = status.OnDisk
 			replica.last.producerHash = status.ProducerHash
@@ -85,7 +85,7 @@ func (c *statusChecker) CheckAllPartitions(nodeIndex int, table *partition.Table
 
 // checkReplica checks a replica's status against its previous one and the models, and then stores it as
 // the previous one.
-func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) {
+func (c *statusChecker) checkReplica(node *nodeState, status *partition.Summary) {
 	p := history.Partition{Topic: status.Topic, Index: status.Log.Partition}
 	replica := c.jobs.relocate(node, status.Log, status.Dir)
 	replica.move.releasesJobs = false
@@ -111,12 +111,12 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 		defer c.onStatus(replica, status)
 	}
 
-	if status.Damage != nil {
+	if status.Corruption != nil {
 		replica.process.corrupt, replica.process.settled = true, false
-		if replica.awaitsJournal(status.Damage) {
+		if replica.awaitsJournal(status.Corruption) {
 			return
 		}
-		c.faults.handleCorruptionReport(replica, status.Damage.Error())
+		c.faults.handleCorruptionReport(replica, status.Corruption.Error())
 		if !replica.loss.modelInvalid { // otherwise the model does not describe this log, which is not served
 			c.commits.observeHighWatermark(replica, status, status.LeaderEpoch == replica.last.epoch)
 		}
@@ -144,7 +144,7 @@ func (c *statusChecker) checkReplica(node *nodeState, status *partition.Glance) 
 
 // checkStatus checks the status of a replica that reports no corruption: its offsets and epochs must be
 // consistent, and must not go back.
-func (c *statusChecker) checkStatus(replica *replicaState, status *partition.Glance) {
+func (c *statusChecker) checkStatus(replica *replicaState, status *partition.Summary) {
 	node, p := replica.node, replica.name()
 	localStart := c.tiers.localStart(status)
 	switch {

@@ -51,7 +51,7 @@ func (c *jobChecker) checkSubmittedWatermarks(node *nodeState, j job.Job) {
 
 func (c *jobChecker) noteSavedWatermarks(node *nodeState, result job.Result) {
 	watermarks, synced := watermarksOf(result.Job)
-	if result.Err != nil || result.Early || !synced {
+	if result.Err != nil || result.Unsynced || !synced {
 		return
 	}
 	for _, w := range watermarks {

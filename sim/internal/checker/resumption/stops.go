@@ -95,8 +95,8 @@ func (c *checker) obstacle(id storage.LogID, p *metadata.Partition) string {
 	case len(p.ISR) < len(p.Replicas) && len(p.ISR) < c.image.EffectiveMinISR(p):
 		return "its ISR is below min.insync.replicas"
 	}
-	switch leader, _ := c.Machine(p.Leader).Node.Table().Glance(id); {
-	case !leader.Leads || leader.Damage != nil:
+	switch leader, _ := c.Machine(p.Leader).Node.Table().Summary(id); {
+	case !leader.Leads || leader.Corruption != nil:
 		return "its leader does not serve it"
 	case leader.HighWatermark < leader.LogEnd:
 		return "its records are not committed"
@@ -108,7 +108,7 @@ func (c *checker) obstacle(id storage.LogID, p *metadata.Partition) string {
 func (c *checker) progress(id storage.LogID, p *metadata.Partition) (sum record.Offset) {
 	for _, node := range p.Replicas {
 		if c.isUp(node) {
-			replica, _ := c.Machine(node).Node.Table().Glance(id)
+			replica, _ := c.Machine(node).Node.Table().Summary(id)
 			sum += replica.HighWatermark
 		}
 	}
@@ -117,7 +117,7 @@ func (c *checker) progress(id storage.LogID, p *metadata.Partition) (sum record.
 
 func (c *checker) excusesStop(name history.Partition, p *metadata.Partition) bool {
 	if c.Controller() == nil {
-		return c.Exempt.Excuses(exempt.Anywhere(), exempt.Damage()...)
+		return c.Exempt.Excuses(exempt.Anywhere(), exempt.Corruption()...)
 	}
 	return c.excusesDamage(name, p.Replicas) || slices.ContainsFunc(p.Replicas, func(node metadata.NodeID) bool { return IsLate(c.Cluster, node, p) })
 }
@@ -136,6 +136,6 @@ func hasDiverged(m *cluster.Machine, p *metadata.Partition) bool {
 
 func (c *checker) excusesDamage(name history.Partition, replicas []metadata.NodeID) bool {
 	return slices.ContainsFunc(replicas, func(node metadata.NodeID) bool {
-		return c.Exempt.Excuses(exempt.Scope{Node: node, Partition: name}, exempt.Damage()...)
+		return c.Exempt.Excuses(exempt.Scope{Node: node, Partition: name}, exempt.Corruption()...)
 	})
 }

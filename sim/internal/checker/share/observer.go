@@ -291,7 +291,7 @@ func (o *Observer) CheckCoordinator(m *cluster.Machine) {
 // isCommitted reports whether a node leads a partition of __share_group_state in an epoch, and its log has exactly the
 // committed records.
 func (o *Observer) isCommitted(m *cluster.Machine, id storage.LogID, epoch record.LeaderEpoch) (committed bool) {
-	m.Node.Table().Glances(func(g table.Glance) {
+	m.Node.Table().Summaries(func(g table.Summary) {
 		if g.Log == id {
 			committed = g.Leads && g.LeaderEpoch == epoch && g.HighWatermark == g.LogEnd && g.LogEnd == o.HighWatermark(id)
 		}

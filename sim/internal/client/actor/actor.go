@@ -80,8 +80,8 @@ func (a *Actor) Abandon() {
 	}
 }
 
-// Happen implements kernel.Handler.
-func (a *Actor) Happen(what kernel.EventType, arg uint64) { a.client.Happen(what, arg) }
+// HandleEvent implements kernel.Handler.
+func (a *Actor) HandleEvent(what kernel.EventType, arg uint64) { a.client.HandleEvent(what, arg) }
 
 func (a *Actor) run() {
 	for {

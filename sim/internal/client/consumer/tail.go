@@ -103,8 +103,8 @@ func (t *Tail) TotalPosition() (n int64) {
 	return n
 }
 
-// Happen runs one turn. The operation's callback schedules the next. It implements kernel.Handler.
-func (t *Tail) Happen(kernel.EventType, uint64) {
+// HandleEvent runs one turn. The operation's callback schedules the next. It implements kernel.Handler.
+func (t *Tail) HandleEvent(kernel.EventType, uint64) {
 	if t.retired {
 		return
 	}

@@ -51,8 +51,8 @@ func (p *Process) Go(f func()) {
 	p.k.After(0, t, 0, 0)
 }
 
-// Happen runs the thread until it blocks. It implements kernel.Handler.
-func (t *thread) Happen(kernel.EventType, uint64) {
+// HandleEvent runs the thread until it blocks. It implements kernel.Handler.
+func (t *thread) HandleEvent(kernel.EventType, uint64) {
 	t.process.current = t
 	t.resume()
 }
@@ -66,8 +66,8 @@ func (p *Process) Kill() { p.killed = true }
 // KillAfter calls Kill after a delay.
 func (p *Process) KillAfter(d time.Duration) { p.k.After(d, p, 0, 0) }
 
-// Happen handles the timer of KillAfter. It implements kernel.Handler.
-func (p *Process) Happen(kernel.EventType, uint64) { p.Kill() }
+// HandleEvent handles the timer of KillAfter. It implements kernel.Handler.
+func (p *Process) HandleEvent(kernel.EventType, uint64) { p.Kill() }
 
 // Err returns ErrKilled if the process was killed.
 func (p *Process) Err() error {

@@ -273,9 +273,9 @@ func (c *Cluster) scheduleRefresh(after time.Duration) {
 	}
 }
 
-// Happen handles the timer of scheduleRefresh: it sends one Metadata request for the topics of all waiting
+// HandleEvent handles the timer of scheduleRefresh: it sends one Metadata request for the topics of all waiting
 // requests. It implements kernel.Handler.
-func (c *Cluster) Happen(kernel.EventType, uint64) {
+func (c *Cluster) HandleEvent(kernel.EventType, uint64) {
 	c.expireLookups()
 	if len(c.awaitingLeader) == 0 {
 		c.refreshing = false

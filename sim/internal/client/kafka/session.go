@@ -173,8 +173,8 @@ func (s *Session) dial() {
 	s.conn = s.net.Dial(s.from, s.to, s.port, s)
 }
 
-// Happen handles the session's timers. It implements kernel.Handler.
-func (s *Session) Happen(what kernel.EventType, arg uint64) {
+// HandleEvent handles the session's timers. It implements kernel.Handler.
+func (s *Session) HandleEvent(what kernel.EventType, arg uint64) {
 	switch what {
 	case eventDialOrFlush:
 		switch s.state {

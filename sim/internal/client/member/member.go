@@ -21,7 +21,7 @@ import (
 // Member is a consumer in a group. It joins, fetches and commits. Until StopMisbehaving it also stalls
 // beyond its session timeout, crashes, leaves and returns. A Member thus stands for a series of processes.
 //
-// It acts in turns, which are the times at which the run's schedule calls Happen. Each turn sends at most
+// It acts in turns, which are the times at which the run's schedule calls HandleEvent. Each turn sends at most
 // one membership request (a join, a sync or a heartbeat), whose response schedules the next turn. Commits
 // and fetches run beside those requests.
 //
@@ -150,9 +150,9 @@ func (m *Member) scheduleRetry() {
 	m.scheduleTurn(kernel.Between(m.rng, 5*time.Millisecond, m.cfg.SessionTimeout/10))
 }
 
-// Happen runs one turn, unless it was cancelled. requestID is the value of m.requestID when the turn was
+// HandleEvent runs one turn, unless it was cancelled. requestID is the value of m.requestID when the turn was
 // scheduled. It implements kernel.Handler.
-func (m *Member) Happen(_ kernel.EventType, requestID uint64) {
+func (m *Member) HandleEvent(_ kernel.EventType, requestID uint64) {
 	if requestID != m.requestID || m.ended {
 		return
 	}
@@ -181,7 +181,7 @@ func (m *Member) startProcess() {
 	if m.cfg.Redraws && m.incarnation > 0 && !m.wellBehaved {
 		m.redrawSettings()
 	}
-	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.InstanceID, Twin: m.cfg.SharesInstanceID, Mixed: m.cfg.MixedProtocols}
+	m.identity = ownership.Member{Group: m.cfg.Group, Instance: m.cfg.InstanceID, Duplicate: m.cfg.SharesInstanceID, Mixed: m.cfg.MixedProtocols}
 	m.newMemberID()
 	m.awaitingResponseSince = m.k.Now()
 	m.earliestRebalanceStart = m.k.Now()

@@ -57,8 +57,8 @@ func (o *Operator) Retire() { o.client.Retire() }
 // Idle reports whether no request is in flight.
 func (o *Operator) Idle() bool { return o.client.Idle() }
 
-// Happen implements kernel.Handler.
-func (o *Operator) Happen(what kernel.EventType, arg uint64) { o.client.Happen(what, arg) }
+// HandleEvent implements kernel.Handler.
+func (o *Operator) HandleEvent(what kernel.EventType, arg uint64) { o.client.HandleEvent(what, arg) }
 
 // takeTurn requests one random change.
 func (o *Operator) takeTurn() {

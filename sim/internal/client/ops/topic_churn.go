@@ -112,8 +112,10 @@ func (tc *TopicChurn) useNewName() {
 	tc.namesUsed++
 }
 
-// Happen implements kernel.Handler.
-func (tc *TopicChurn) Happen(what kernel.EventType, arg uint64) { tc.client.Happen(what, arg) }
+// HandleEvent implements kernel.Handler.
+func (tc *TopicChurn) HandleEvent(what kernel.EventType, arg uint64) {
+	tc.client.HandleEvent(what, arg)
+}
 
 func (tc *TopicChurn) run() {
 	tc.perform(initializing, tc.initProducerID)

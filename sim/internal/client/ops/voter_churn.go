@@ -47,8 +47,10 @@ func (vc *VoterChurn) Retire() { vc.client.Retire() }
 // Idle reports whether no request is in flight.
 func (vc *VoterChurn) Idle() bool { return vc.client.Idle() }
 
-// Happen implements kernel.Handler.
-func (vc *VoterChurn) Happen(what kernel.EventType, arg uint64) { vc.client.Happen(what, arg) }
+// HandleEvent implements kernel.Handler.
+func (vc *VoterChurn) HandleEvent(what kernel.EventType, arg uint64) {
+	vc.client.HandleEvent(what, arg)
+}
 
 func (vc *VoterChurn) takeTurn() {
 	if vc.client.Rand.IntN(3) == 0 || len(vc.members) == 0 {

@@ -75,8 +75,8 @@ func (l *Lossy) Idle() bool { return l.client.Idle() }
 // RestrictToPartition makes the client use one partition, or all if index is negative.
 func (l *Lossy) RestrictToPartition(index int32) { l.onlyPartition = index }
 
-// Happen implements kernel.Handler.
-func (l *Lossy) Happen(what kernel.EventType, arg uint64) { l.client.Happen(what, arg) }
+// HandleEvent implements kernel.Handler.
+func (l *Lossy) HandleEvent(what kernel.EventType, arg uint64) { l.client.HandleEvent(what, arg) }
 
 // takeTurn writes to a partition, reads it or requests an election for it.
 func (l *Lossy) takeTurn() {

@@ -76,9 +76,9 @@ func (p *Pipeline) Retire() { p.retired = true }
 // Idle reports whether every batch is acknowledged.
 func (p *Pipeline) Idle() bool { return len(p.unacked) == 0 }
 
-// Happen handles a turn, at which the producer may create a batch, or the eventResend timer of the current
+// HandleEvent handles a turn, at which the producer may create a batch, or the eventResend timer of the current
 // round. It implements kernel.Handler.
-func (p *Pipeline) Happen(what kernel.EventType, round uint64) {
+func (p *Pipeline) HandleEvent(what kernel.EventType, round uint64) {
 	switch {
 	case what == schedule.TurnEvent:
 		if p.retired && p.Idle() {

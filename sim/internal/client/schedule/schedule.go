@@ -31,7 +31,7 @@ type Schedule struct {
 
 	// Taken lists the turns of the load in which a client acted. It also has each client's last turn even
 	// if that was idle, because the last turns determine the order in which the clients act after the load.
-	Taken []plan.Turn
+	Taken []plan.Operation
 }
 
 // New returns the schedule of a load that begins now.
@@ -73,7 +73,7 @@ func (s *Schedule) Hasten(rng *rand.Rand, aim history.Partition, matches func(cl
 func (s *Schedule) ForClient(client string) *Turns {
 	t := &Turns{schedule: s, client: client}
 	s.clients = append(s.clients, t)
-	for _, turn := range s.plan.Turns {
+	for _, turn := range s.plan.Operations {
 		if turn.Client == client {
 			t.planned = append(t.planned, turn)
 		}
@@ -94,7 +94,7 @@ func (d description) String() string { return string(d) }
 type Turns struct {
 	schedule    *Schedule
 	client      string
-	planned     []plan.Turn       // planned and not taken yet
+	planned     []plan.Operation  // planned and not taken yet
 	due         *dueTurn          // the latest timer, until it fires
 	aim         history.Partition // of the turn that is beginning
 	number      uint64            // number of the current turn, from 1; selects its random stream
@@ -109,7 +109,7 @@ func (t *Turns) Kernel() *kernel.Kernel { return t.schedule.k }
 // OnClose adds a function for Schedule.Close to call.
 func (t *Turns) OnClose(f func()) { t.schedule.closers = append(t.schedule.closers, f) }
 
-// Schedule sets the timer for the client's next turn, which calls handler.Happen(TurnEvent, arg). The
+// Schedule sets the timer for the client's next turn, which calls handler.HandleEvent(TurnEvent, arg). The
 // turn normally follows after pause. During the load, the client's next planned turn takes precedence. If a
 // decided plan has none left, the client waits for the end of the load. No turn that is scheduled during the
 // load is later than just after its end.
@@ -139,9 +139,9 @@ type dueTurn struct {
 	cancelled bool
 }
 
-// Happen implements kernel.Handler. It begins the turn, unless the client is idle. A plan's turns already reflect that.
+// HandleEvent implements kernel.Handler. It begins the turn, unless the client is idle. A plan's turns already reflect that.
 // So that a replay orders it the same way, a postponed turn gets an instant of its own within the load.
-func (d *dueTurn) Happen(what kernel.EventType, arg uint64) {
+func (d *dueTurn) HandleEvent(what kernel.EventType, arg uint64) {
 	if d.cancelled {
 		return
 	}
@@ -156,7 +156,7 @@ func (d *dueTurn) Happen(what kernel.EventType, arg uint64) {
 		d.turns.due = nil
 	}
 	d.turns.aim = d.aim
-	d.handler.Happen(what, arg)
+	d.handler.HandleEvent(what, arg)
 	d.turns.aim = history.Partition{}
 }
 
@@ -197,7 +197,7 @@ func (t *Turns) appendTaken() {
 		}
 		s.Taken = slices.Delete(s.Taken, previous, previous+1)
 	}
-	s.Taken = append(s.Taken, plan.Turn{Client: t.client, N: t.number, At: t.elapsed, Aim: t.aim})
+	s.Taken = append(s.Taken, plan.Operation{Client: t.client, N: t.number, At: t.elapsed, Aim: t.aim})
 	t.lastWasIdle = true
 }
 
@@ -239,5 +239,5 @@ func After(k *kernel.Kernel, d time.Duration, f func()) { k.After(d, callback(f)
 
 type callback func()
 
-// Happen implements kernel.Handler.
-func (f callback) Happen(kernel.EventType, uint64) { f() }
+// HandleEvent implements kernel.Handler.
+func (f callback) HandleEvent(kernel.EventType, uint64) { f() }

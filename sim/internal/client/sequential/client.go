@@ -84,8 +84,8 @@ func (c *Client) AwaitTurn() {
 	c.current.block()
 }
 
-// Happen ends AwaitTurn. It implements kernel.Handler.
-func (c *Client) Happen(kernel.EventType, uint64) {
+// HandleEvent ends AwaitTurn. It implements kernel.Handler.
+func (c *Client) HandleEvent(kernel.EventType, uint64) {
 	t := c.awaitingTurn
 	c.awaitingTurn, c.turnScheduled = nil, false
 	if t != nil {

@@ -66,8 +66,8 @@ func (t *thread) block() {
 	t.blocked = false
 }
 
-// Happen ends Sleep. It implements kernel.Handler.
-func (t *thread) Happen(kernel.EventType, uint64) { t.resume() }
+// HandleEvent ends Sleep. It implements kernel.Handler.
+func (t *thread) HandleEvent(kernel.EventType, uint64) { t.resume() }
 
 // WaitGroup lets one thread of a client wait for others.
 type WaitGroup struct {

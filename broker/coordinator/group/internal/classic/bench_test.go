@@ -16,8 +16,8 @@ import (
 // classicBenchGroup is a large group whose requests are built in advance.
 type classicBenchGroup struct {
 	s          *shard.Shard
-	at         shard.Moment
-	out        shard.Out
+	at         shard.EventTime
+	out        shard.Output
 	ids        []string // member ids, the leader's first
 	generation int32
 }
@@ -25,7 +25,7 @@ type classicBenchGroup struct {
 func newCrowd(b *testing.B, n int) *classicBenchGroup {
 	cfg := shard.DefaultConfig()
 	cfg.MaxRecordBytes = 8 << 20
-	c := &classicBenchGroup{s: newShard(cfg, rand.New(rand.NewPCG(1, 2)), metadata.Image{}), at: shard.Moment{Now: 1, Wall: 1}}
+	c := &classicBenchGroup{s: newShard(cfg, rand.New(rand.NewPCG(1, 2)), metadata.Image{}), at: shard.EventTime{Now: 1, Wall: 1}}
 	c.s.Start(c.at, &c.out)
 	for i := range n {
 		c.join(i)
@@ -67,7 +67,7 @@ func (c *classicBenchGroup) joined(b *testing.B, n int) {
 	if len(c.ids) != n {
 		b.Fatalf("%d of %d joined", len(c.ids), n)
 	}
-	c.out = shard.Out{}
+	c.out = shard.Output{}
 }
 
 func (c *classicBenchGroup) sync(b *testing.B) {
@@ -87,7 +87,7 @@ func (c *classicBenchGroup) sync(b *testing.B) {
 	if err := c.s.Replay(c.out.Records[0]); err != nil {
 		b.Fatal(err)
 	}
-	c.out = shard.Out{}
+	c.out = shard.Output{}
 }
 
 // BenchmarkRebalance measures a whole rebalance: every JoinGroup, every SyncGroup and one

@@ -18,7 +18,7 @@ func (g *Group) Members() (members []MemberInfo) {
 }
 
 // RejectDeferred makes the members with a deferred request rejoin, because a consumer group replaces g.
-func (g *Group) RejectDeferred(out *shard.Out) {
+func (g *Group) RejectDeferred(out *shard.Output) {
 	for _, m := range g.members {
 		m.failPendingJoin(m.ID, wire.ErrRebalanceInProgress, out)
 		m.failDeferredSync(wire.ErrRebalanceInProgress, out)
@@ -27,7 +27,7 @@ func (g *Group) RejectDeferred(out *shard.Out) {
 
 // Downgrade creates the group v in place of a consumer group, whose tombstones are in out, and starts a rebalance.
 // It fails if the records exceed one batch, and the caller must then discard them.
-func (gs *Groups) Downgrade(old *shard.Base, v *kmsg.GroupMetadataValue, at shard.Moment, out *shard.Out) (ok bool) {
+func (gs *Groups) Downgrade(old *shard.Base, v *kmsg.GroupMetadataValue, at shard.EventTime, out *shard.Output) (ok bool) {
 	if err := gs.create(old.ID, v, at, out); err != nil {
 		return false
 	}
@@ -45,7 +45,7 @@ func (gs *Groups) Downgrade(old *shard.Base, v *kmsg.GroupMetadataValue, at shar
 
 // create creates a stable or empty classic group from v, in place of a group of another
 // type. It starts the members' sessions and appends the group's record.
-func (gs *Groups) create(id string, v *kmsg.GroupMetadataValue, at shard.Moment, out *shard.Out) error {
+func (gs *Groups) create(id string, v *kmsg.GroupMetadataValue, at shard.EventTime, out *shard.Output) error {
 	v.Version = valueVersion
 	g, err := decodeGroup(gs, id, v.AppendTo(nil))
 	if err != nil {

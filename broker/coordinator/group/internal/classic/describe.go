@@ -22,7 +22,7 @@ func init() {
 
 // describeGroups handles DescribeGroups, which covers classic groups. An id that has only committed
 // offsets is reported as Empty. Any other id is Dead, with GROUP_ID_NOT_FOUND from version 6.
-func (gs *Groups) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.DescribeGroupsRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) describeGroups(c wire.Caller, _ *wire.Request, body *kmsg.DescribeGroupsRequest, at shard.EventTime, out *shard.Output) {
 	resp := &kmsg.DescribeGroupsResponse{Version: body.Version}
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(body.Groups))
 	for i, id := range body.Groups {

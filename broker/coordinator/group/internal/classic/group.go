@@ -263,7 +263,7 @@ func (g *Group) rebalanceTimeout() time.Duration {
 	return longest
 }
 
-func (g *Group) transitionTo(to state, at shard.Moment) {
+func (g *Group) transitionTo(to state, at shard.EventTime) {
 	g.initialRebalance = to == statePreparing && g.state == stateEmpty
 	g.state = to
 	g.stateTimestamp = at.Time()

@@ -21,7 +21,7 @@ func New(s *shard.Shard) *Groups {
 
 // StartGroup starts serving a group after its log has been replayed. It starts the members' sessions, and a
 // rebalance where the recorded generation cannot continue.
-func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) StartGroup(id string, at shard.EventTime, out *shard.Output) {
 	g := gs.ByID[id]
 	if g == nil {
 		return
@@ -44,7 +44,7 @@ func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
 }
 
 // Start starts the periodic timer that deletes groups without members and offsets.
-func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
+func (gs *Groups) Start(at shard.EventTime, _ *shard.Output) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 	for id, g := range gs.Sorted {
@@ -94,7 +94,7 @@ func (g *Group) Assigned(visit func(string, int32, shard.Identity)) {
 
 // ValidateCommit renews the member's session if the commit is valid. An empty group accepts
 // commits without a generation.
-func (g *Group) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) error {
+func (g *Group) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.EventTime) error {
 	if req.Generation < 0 && g.state == stateEmpty {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (g *Group) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) e
 
 // ValidateTxnCommit differs from ValidateCommit in that it accepts a commit during a
 // rebalance, and does not renew the session.
-func (g *Group) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
+func (g *Group) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.EventTime) error {
 	if req.Generation < 0 && g.state == stateEmpty {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (g *Group) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment)
 
 func (g *Group) ValidateFetch(*string, int32) error { return nil }
 
-func (g *Group) Tombstone(out *shard.Out) {
+func (g *Group) Tombstone(out *shard.Output) {
 	g.Write(format.ClassicGroup, "", nil, out)
 }
 
@@ -129,11 +129,11 @@ func (g *Group) Tombstone(out *shard.Out) {
 // To the requests of that protocol, any other group has no members.
 type Server interface {
 	// Join handles a JoinGroup, and responds now or later.
-	Join(req JoinRequest, out *shard.Out)
+	Join(req JoinRequest, out *shard.Output)
 	// Sync handles a SyncGroup, and responds to handle now or later.
-	Sync(handle ResponseHandle, body *kmsg.SyncGroupRequest, at shard.Moment, out *shard.Out)
+	Sync(handle ResponseHandle, body *kmsg.SyncGroupRequest, at shard.EventTime, out *shard.Output)
 	// Heartbeat handles a Heartbeat, and returns the error of the response.
-	Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error
+	Heartbeat(body *kmsg.HeartbeatRequest, at shard.EventTime) error
 	// Leave handles a LeaveGroup, and returns a result for each member.
-	Leave(members []kmsg.LeaveGroupRequestMember, at shard.Moment, out *shard.Out) []kmsg.LeaveGroupResponseMember
+	Leave(members []kmsg.LeaveGroupRequestMember, at shard.EventTime, out *shard.Output) []kmsg.LeaveGroupResponseMember
 }

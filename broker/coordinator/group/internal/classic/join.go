@@ -19,7 +19,7 @@ type JoinRequest struct {
 	*kmsg.JoinGroupRequest
 	Handle               ResponseHandle
 	ClientID, ClientHost string
-	At                   shard.Moment
+	At                   shard.EventTime
 }
 
 func init() {
@@ -30,7 +30,7 @@ func init() {
 
 // joinGroup passes a JoinGroup to the classic or consumer group with its id, or to a new classic group.
 // removeIfUnused removes a group that the request leaves without members and without a record.
-func (gs *Groups) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) joinGroup(c wire.Caller, r *wire.Request, body *kmsg.JoinGroupRequest, at shard.EventTime, out *shard.Output) {
 	req := JoinRequest{
 		JoinGroupRequest: body,
 		Handle:           ResponseHandle{Caller: c, Version: body.Version, waiting: true},
@@ -98,7 +98,7 @@ func (gs *Groups) validateJoin(req JoinRequest) error {
 }
 
 // Join handles a JoinGroup. It adds a new group to the shard once the request is valid.
-func (g *Group) Join(req JoinRequest, out *shard.Out) {
+func (g *Group) Join(req JoinRequest, out *shard.Output) {
 	m := g.membersByID[req.MemberID]
 	if !g.acceptsMember(m, req) {
 		// The group is full. Remove the rejected member, so that the join phase does not wait for it.
@@ -154,7 +154,7 @@ func (g *Group) acceptsMember(m *member, req JoinRequest) bool {
 }
 
 // joinWithoutID handles a JoinGroup that has no member id.
-func (g *Group) joinWithoutID(req JoinRequest, out *shard.Out) {
+func (g *Group) joinWithoutID(req JoinRequest, out *shard.Output) {
 	if req.InstanceID != nil && g.staticMembers[*req.InstanceID] != nil {
 		g.replaceStaticMember(g.staticMembers[*req.InstanceID], req, out)
 		return
@@ -173,7 +173,7 @@ func (g *Group) joinWithoutID(req JoinRequest, out *shard.Out) {
 }
 
 // addMember adds m to the group, and defers its response until the join phase ends.
-func (g *Group) addMember(m *member, req JoinRequest, out *shard.Out) {
+func (g *Group) addMember(m *member, req JoinRequest, out *shard.Output) {
 	req.applyTo(m)
 	m.InstanceID = req.InstanceID
 	m.isNew = true // unlike other members, it can expire while its JoinGroup is deferred
@@ -193,7 +193,7 @@ func (g *Group) addMember(m *member, req JoinRequest, out *shard.Out) {
 
 // rejoin handles a JoinGroup of an existing member. The member either joins the next
 // generation, or is sent the response for the current one again.
-func (g *Group) rejoin(m *member, req JoinRequest, out *shard.Out) {
+func (g *Group) rejoin(m *member, req JoinRequest, out *shard.Output) {
 	unchanged := SameProtocols(m.Protocols, req.Protocols)
 	reason := ""
 	switch {
@@ -221,7 +221,7 @@ func (g *Group) rejoin(m *member, req JoinRequest, out *shard.Out) {
 // the new member inherits the old one's assignment without a rebalance.
 //
 // Source: KIP-345.
-func (g *Group) replaceStaticMember(old *member, req JoinRequest, out *shard.Out) {
+func (g *Group) replaceStaticMember(old *member, req JoinRequest, out *shard.Output) {
 	// If the old member's subscription lists owned partitions that the member was then not
 	// assigned, a cooperative rebalance is half done, and only another rebalance assigns those partitions.
 	oldSubscription := old.protocolMetadata(g.protocol)
@@ -282,7 +282,7 @@ func (g *Group) sameSubscription(oldSubscription []byte, m *member) bool {
 // that, it is told that its old id leads. It then acts as a follower, which leaderActsAsFollower records.
 //
 // Source: KIP-814.
-func (g *Group) replyToReplacement(m *member, oldID string, wasLeader bool, handle ResponseHandle, out *shard.Out) {
+func (g *Group) replyToReplacement(m *member, oldID string, wasLeader bool, handle ResponseHandle, out *shard.Output) {
 	if handle.Version >= 9 || !wasLeader {
 		if wasLeader {
 			g.leaderActsAsFollower = false
@@ -298,7 +298,7 @@ func (g *Group) replyToReplacement(m *member, oldID string, wasLeader bool, hand
 }
 
 // replyJoin sends m the current generation. The leader also receives the members.
-func (g *Group) replyJoin(m *member, handle ResponseHandle, skipAssignment bool, out *shard.Out) {
+func (g *Group) replyJoin(m *member, handle ResponseHandle, skipAssignment bool, out *shard.Output) {
 	resp := g.joinResponse(m, handle)
 	if m == g.leader {
 		resp.SkipAssignment = skipAssignment
@@ -329,7 +329,7 @@ func (g *Group) protocolNames() (protocolType, protocol *string) {
 	return new(g.protocolType), new(g.protocol)
 }
 
-func (h ResponseHandle) RejectJoin(memberID string, err error, out *shard.Out) {
+func (h ResponseHandle) RejectJoin(memberID string, err error, out *shard.Output) {
 	resp := &kmsg.JoinGroupResponse{Version: h.Version}
 	resp.ErrorCode = wire.Code(err)
 	resp.Generation = -1
@@ -338,7 +338,7 @@ func (h ResponseHandle) RejectJoin(memberID string, err error, out *shard.Out) {
 }
 
 // failPendingJoin rejects the member's deferred JoinGroup, if it has one.
-func (m *member) failPendingJoin(id string, err error, out *shard.Out) {
+func (m *member) failPendingJoin(id string, err error, out *shard.Output) {
 	if m.deferredJoin.waiting {
 		m.deferredJoin.RejectJoin(id, err, out)
 		m.deferredJoin = ResponseHandle{}
@@ -348,7 +348,7 @@ func (m *member) failPendingJoin(id string, err error, out *shard.Out) {
 
 // deferResponse makes the request m's deferred JoinGroup. If m already has one, the client has
 // retried and abandoned it, so that one is rejected.
-func (req JoinRequest) deferResponse(m *member, out *shard.Out) {
+func (req JoinRequest) deferResponse(m *member, out *shard.Output) {
 	m.failPendingJoin(m.ID, wire.ErrRebalanceInProgress, out)
 	m.deferredJoin = req.Handle
 	m.group.awaitingJoin++

@@ -14,7 +14,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroupRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGroupRequest, at shard.EventTime, out *shard.Output) {
 	resp := &kmsg.LeaveGroupResponse{Version: body.Version}
 	switch {
 	case body.Group == "":
@@ -32,7 +32,7 @@ func (gs *Groups) leaveGroup(c wire.Caller, _ *wire.Request, body *kmsg.LeaveGro
 }
 
 // leave removes members from a group, which need not exist, and returns a result for each.
-func (gs *Groups) leave(group string, members []kmsg.LeaveGroupRequestMember, at shard.Moment, out *shard.Out) []kmsg.LeaveGroupResponseMember {
+func (gs *Groups) leave(group string, members []kmsg.LeaveGroupRequestMember, at shard.EventTime, out *shard.Output) []kmsg.LeaveGroupResponseMember {
 	if g, ok := gs.shard.Lookup(group).(Server); ok {
 		return g.Leave(members, at, out)
 	}
@@ -49,7 +49,7 @@ func (gs *Groups) leave(group string, members []kmsg.LeaveGroupRequestMember, at
 
 // Leave removes members and returns a result for each. It then starts a rebalance, or tries to complete
 // the one in progress.
-func (g *Group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.Moment, out *shard.Out) []kmsg.LeaveGroupResponseMember {
+func (g *Group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.EventTime, out *shard.Output) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	cause := rebalanceCause{reason: "member left"}
 	// A pending member is removed at once and starts no rebalance. The others are removed together.

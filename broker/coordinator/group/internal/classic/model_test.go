@@ -129,13 +129,13 @@ func (m *classicModel) failOver() {
 	}
 	m.epoch++
 	clear(m.leaders)
-	var out shard.Out
+	var out shard.Output
 	m.w.load(&out)
 	m.deliver(&out)
 }
 
 func (m *classicModel) ask(c *modelClient, req kmsg.Request) {
-	var out shard.Out
+	var out shard.Output
 	m.w.ask(c.name, req, &out)
 	id := m.w.asked
 	if c.alive {
@@ -172,7 +172,7 @@ func (m *classicModel) act(c *modelClient) {
 }
 
 // deliver passes the responses that are not lost to their clients.
-func (m *classicModel) deliver(out *shard.Out) {
+func (m *classicModel) deliver(out *shard.Output) {
 	for _, r := range out.Replies {
 		for _, c := range m.clients {
 			if c.alive && c.waits == r.Caller.Seq && c.waits != 0 {

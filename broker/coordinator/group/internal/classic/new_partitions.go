@@ -13,7 +13,7 @@ import (
 // coordinator starts the rebalance instead.
 
 // TopicsChanged implements shard.TopicWatcher.
-func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) TopicsChanged(id string, at shard.EventTime, out *shard.Output) {
 	if g := gs.ByID[id]; g != nil {
 		g.checkForNewPartitions(at, out)
 	}
@@ -21,7 +21,7 @@ func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
 
 // checkForNewPartitions looks for unassigned partitions on behalf of a leader that may not know
 // that it leads.
-func (g *Group) checkForNewPartitions(at shard.Moment, out *shard.Out) {
+func (g *Group) checkForNewPartitions(at shard.EventTime, out *shard.Output) {
 	if g.leaderActsAsFollower {
 		at.Budget.Spend(len(g.members))
 		g.rebalanceIfUnassigned(at, out)
@@ -29,7 +29,7 @@ func (g *Group) checkForNewPartitions(at shard.Moment, out *shard.Out) {
 }
 
 // rebalanceIfUnassigned starts a rebalance of a stable group that has unassigned partitions.
-func (g *Group) rebalanceIfUnassigned(at shard.Moment, out *shard.Out) {
+func (g *Group) rebalanceIfUnassigned(at shard.EventTime, out *shard.Output) {
 	if g.state == stateStable && g.hasUnassignedPartitions(g.Shard.Image) {
 		g.prepareRebalance(rebalanceCause{reason: "partitions added to a subscribed topic"}, at, out)
 	}

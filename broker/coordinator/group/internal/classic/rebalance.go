@@ -48,7 +48,7 @@ func (cause rebalanceCause) attrs() (attrs []slog.Attr) {
 	return attrs
 }
 
-func (g *Group) addToRebalanceHistory(cause rebalanceCause, at shard.Moment) {
+func (g *Group) addToRebalanceHistory(cause rebalanceCause, at shard.EventTime) {
 	r := wire.Rebalance{Reason: cause.reason, Said: cause.clientReason}
 	if cause.member != nil {
 		r.Member, r.Client, r.Host = cause.member.ID, cause.member.ClientID, cause.member.ClientHost
@@ -58,7 +58,7 @@ func (g *Group) addToRebalanceHistory(cause rebalanceCause, at shard.Moment) {
 
 // prepareRebalanceOrCompleteJoin starts a rebalance or, if one is in progress, tries to complete its join
 // phase.
-func (g *Group) prepareRebalanceOrCompleteJoin(cause rebalanceCause, at shard.Moment, out *shard.Out) {
+func (g *Group) prepareRebalanceOrCompleteJoin(cause rebalanceCause, at shard.EventTime, out *shard.Output) {
 	if g.state != statePreparing {
 		g.prepareRebalance(cause, at, out)
 		return
@@ -68,14 +68,14 @@ func (g *Group) prepareRebalanceOrCompleteJoin(cause rebalanceCause, at shard.Mo
 
 // maybeCompleteJoin ends the join phase if every member has joined. An initial rebalance always
 // waits for its delay.
-func (g *Group) maybeCompleteJoin(at shard.Moment, out *shard.Out) {
+func (g *Group) maybeCompleteJoin(at shard.EventTime, out *shard.Output) {
 	if !g.initialRebalance && g.allJoined() {
 		g.completeJoin(at, out)
 	}
 }
 
 // prepareRebalance starts the join phase of a new generation.
-func (g *Group) prepareRebalance(cause rebalanceCause, at shard.Moment, out *shard.Out) {
+func (g *Group) prepareRebalance(cause rebalanceCause, at shard.EventTime, out *shard.Output) {
 	for _, m := range g.members {
 		// Abandon the sync phase. A session does not expire while a request is deferred, so restart it for
 		// a member whose SyncGroup is rejected here.
@@ -106,7 +106,7 @@ func (g *Group) prepareRebalance(cause rebalanceCause, at shard.Moment, out *sha
 // completeJoin ends the join phase. It removes the dynamic members that have not rejoined;
 // static members stay until their sessions expire. The remaining members form the next
 // generation.
-func (g *Group) completeJoin(at shard.Moment, out *shard.Out) {
+func (g *Group) completeJoin(at shard.EventTime, out *shard.Output) {
 	g.downgraded, g.leaderActsAsFollower = false, false
 	g.deadline = clock.Never
 	late := g.removeFunc(func(m *member) bool { return !m.deferredJoin.waiting && m.InstanceID == nil })
@@ -171,7 +171,7 @@ func (g *Group) electLeader() bool {
 }
 
 // expireSync removes the members that have not sent SyncGroup in time, and starts a rebalance.
-func (g *Group) expireSync(at shard.Moment, out *shard.Out) {
+func (g *Group) expireSync(at shard.EventTime, out *shard.Output) {
 	late := g.removeFunc(func(m *member) bool { return m.syncPending })
 	assert.That(len(late) > 0, "group: sync deadline without a pending member")
 	cause := rebalanceCause{reason: "members timed out before SyncGroup"}

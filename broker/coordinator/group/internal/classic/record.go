@@ -99,7 +99,7 @@ func (gs *Groups) Replay(r shard.Record, _ record.Timestamp) error {
 // The current generation cannot be recorded before it is stable, so the function appends a copy of the last
 // record in which only this member is changed. It does nothing if that record lacks the member, or already
 // has its id.
-func (g *Group) persistStaticMemberID(m *member, out *shard.Out) {
+func (g *Group) persistStaticMemberID(m *member, out *shard.Output) {
 	if m.InstanceID == nil {
 		return
 	}
@@ -122,7 +122,7 @@ func (g *Group) persistStaticMemberID(m *member, out *shard.Out) {
 	g.appendRecord(shard.NewRecord(format.ClassicGroup, g.ID, "", v.AppendTo(nil)), out)
 }
 
-func (g *Group) appendRecord(r shard.Record, out *shard.Out) {
+func (g *Group) appendRecord(r shard.Record, out *shard.Output) {
 	g.recordWritten = true
 	out.Records = append(out.Records, r)
 }

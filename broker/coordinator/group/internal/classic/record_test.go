@@ -81,11 +81,11 @@ func FuzzClassicRecord(f *testing.F) {
 		if err != nil || !bytes.Equal(h.encodeRecord().Value, again.Value) {
 			t.Fatalf("%x is not its own record: %v", again.Value, err)
 		}
-		var out shard.Out
-		s.Start(shard.Moment{}, &out)
+		var out shard.Output
+		s.Start(shard.EventTime{}, &out)
 		g.CheckInvariants()
 		for range 4 {
-			s.Wake(shard.Moment{Now: min(s.NextWake(), clock.Never-1)}, &out)
+			s.Wake(shard.EventTime{Now: min(s.NextWake(), clock.Never-1)}, &out)
 			g.CheckInvariants()
 		}
 	})
@@ -117,7 +117,7 @@ func TestOverlongNamesAreRejected(t *testing.T) {
 		r.Version, r.Group, r.ProtocolType, r.SessionTimeoutMillis = 9, "g", "consumer", 10_000
 		r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 		change(r)
-		var out shard.Out
+		var out shard.Output
 		w.ask("a", r, &out)
 		want := wire.ErrInvalidName
 		if what == "group" {
@@ -190,7 +190,7 @@ func TestGroupBecomesClassic(t *testing.T) {
 	if err := v.ReadFrom(twoMemberRecord(3)); err != nil {
 		t.Fatal(err)
 	}
-	var out shard.Out
+	var out shard.Output
 	if err := groupsOf(w.shard).create("g", &v, w.at(), &out); err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestGroupBecomesClassic(t *testing.T) {
 	if g := groupsOf(w.shard).ByID["g"]; len(w.log) != 1 || g.state != stateStable || g.generation != 7 || g.recordedMemberIDs["i"] != "b" {
 		t.Fatalf("%+v", g)
 	}
-	w.pass(time.Second, func(*shard.Out) {})
+	w.pass(time.Second, func(*shard.Output) {})
 	if g := groupsOf(w.shard).ByID["g"]; g.state != stateEmpty {
 		t.Fatalf("members that are not heard of are in a group that is %v", g.state)
 	}
@@ -209,13 +209,13 @@ func TestTombstoneOfClassicGroup(t *testing.T) {
 	w := newClassicWorld(t, shard.DefaultConfig())
 	nothing := w.shard.Sum()
 	w.log = append(w.log, shard.NewRecord(format.ClassicGroup, "g", "", twoMemberRecord(3)))
-	w.load(&shard.Out{})
-	w.settle(&shard.Out{Records: []shard.Record{shard.NewRecord(format.ClassicGroup, "g", "", nil)}})
+	w.load(&shard.Output{})
+	w.settle(&shard.Output{Records: []shard.Record{shard.NewRecord(format.ClassicGroup, "g", "", nil)}})
 	if w.shard.Sum() != nothing || len(groupsOf(w.shard).ByID) != 0 {
 		t.Fatal("a group is there after its tombstone")
 	}
-	w.pass(time.Minute, func(out *shard.Out) {
-		if len(out.Records)+len(out.Lines)+len(out.Replies) > 0 {
+	w.pass(time.Minute, func(out *shard.Output) {
+		if len(out.Records)+len(out.LogEntries)+len(out.Replies) > 0 {
 			t.Fatalf("%+v", out)
 		}
 	})

@@ -39,16 +39,16 @@ type classicWorld struct {
 
 func newClassicWorld(t shardtest.Fataler, cfg shard.Config) *classicWorld {
 	w := &classicWorld{t: t, cfg: cfg, rng: rand.New(rand.NewPCG(1, 2)), open: map[uint64]string{}}
-	w.load(&shard.Out{})
+	w.load(&shard.Output{})
 	return w
 }
 
-func (w *classicWorld) at() shard.Moment {
-	return shard.Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
+func (w *classicWorld) at() shard.EventTime {
+	return shard.EventTime{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
 }
 
 // load replaces the shard with one loaded from the log, as after a failover.
-func (w *classicWorld) load(out *shard.Out) {
+func (w *classicWorld) load(out *shard.Output) {
 	clear(w.open)
 	w.shard = w.replayed()
 	w.shard.Start(w.at(), out)
@@ -66,7 +66,7 @@ func (w *classicWorld) replayed() *shard.Shard {
 }
 
 // settle replays the new records, as the runtime does, and checks the invariants.
-func (w *classicWorld) settle(out *shard.Out) {
+func (w *classicWorld) settle(out *shard.Output) {
 	w.t.Helper()
 	for _, r := range out.Records {
 		if err := w.shard.Replay(r); err != nil {
@@ -112,7 +112,7 @@ func (w *classicWorld) settle(out *shard.Out) {
 }
 
 // pass advances time.
-func (w *classicWorld) pass(d time.Duration, each func(*shard.Out)) {
+func (w *classicWorld) pass(d time.Duration, each func(*shard.Output)) {
 	until := w.now + d
 	for {
 		next := w.shard.NextWake()
@@ -121,7 +121,7 @@ func (w *classicWorld) pass(d time.Duration, each func(*shard.Out)) {
 			return
 		}
 		w.now = max(w.now, time.Duration(next))
-		var out shard.Out
+		var out shard.Output
 		w.shard.Wake(w.at(), &out)
 		each(&out)
 		w.settle(&out)
@@ -131,7 +131,7 @@ func (w *classicWorld) pass(d time.Duration, each func(*shard.Out)) {
 	}
 }
 
-func (w *classicWorld) ask(who string, req kmsg.Request, out *shard.Out) {
+func (w *classicWorld) ask(who string, req kmsg.Request, out *shard.Output) {
 	w.t.Helper()
 	w.asked++
 	w.open[w.asked] = who
@@ -172,7 +172,7 @@ func TestClassicStories(t *testing.T) {
 }
 
 func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
-	var out shard.Out
+	var out shard.Output
 	var b strings.Builder
 	who := "-"
 	d.MaybeScanArgs(t, "as", &who)
@@ -193,7 +193,7 @@ func (w *classicWorld) command(t *testing.T, d *datadriven.TestData) string {
 		d.MaybeScanArgs(t, "max-record", &w.cfg.MaxRecordBytes)
 		w.shard.Config = w.cfg
 	case "pass":
-		w.pass(duration(t, d, "time", 0), func(out *shard.Out) {
+		w.pass(duration(t, d, "time", 0), func(out *shard.Output) {
 			var step strings.Builder
 			if w.print(&step, out); step.Len() > 0 {
 				fmt.Fprintf(&b, "at %v\n%s", w.now, step.String())
@@ -334,8 +334,8 @@ func (w *classicWorld) request(t *testing.T, d *datadriven.TestData) kmsg.Reques
 }
 
 // print prints the shard's output.
-func (w *classicWorld) print(b *strings.Builder, out *shard.Out) {
-	for _, l := range out.Lines {
+func (w *classicWorld) print(b *strings.Builder, out *shard.Output) {
+	for _, l := range out.LogEntries {
 		if l.Level < slog.LevelInfo {
 			continue
 		}

@@ -19,7 +19,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroupRequest, at shard.EventTime, out *shard.Output) {
 	handle := ResponseHandle{Caller: c, Version: body.Version, waiting: true}
 	if g, ok := gs.shard.Lookup(body.Group).(Server); ok {
 		g.Sync(handle, body, at, out)
@@ -35,7 +35,7 @@ func (gs *Groups) syncGroup(c wire.Caller, r *wire.Request, body *kmsg.SyncGroup
 // Sync handles a SyncGroup. While the group waits for the leader's assignments (stateCompleting), the
 // response is deferred until the leader's own request brings them. In a stable group the member gets its
 // assignment at once.
-func (g *Group) Sync(handle ResponseHandle, body *kmsg.SyncGroupRequest, at shard.Moment, out *shard.Out) {
+func (g *Group) Sync(handle ResponseHandle, body *kmsg.SyncGroupRequest, at shard.EventTime, out *shard.Output) {
 	m, err := g.validateSync(body)
 	if err != nil {
 		handle.RejectSync(err, out)
@@ -100,7 +100,7 @@ func (g *Group) markSynced(m *member) {
 
 // applyAssignment stores the leader's assignments, makes the group stable and completes the
 // deferred SyncGroup requests. A member that the leader omits gets an empty assignment.
-func (g *Group) applyAssignment(body *kmsg.SyncGroupRequest, at shard.Moment, out *shard.Out) {
+func (g *Group) applyAssignment(body *kmsg.SyncGroupRequest, at shard.EventTime, out *shard.Output) {
 	size := 0
 	for i := range body.GroupAssignment {
 		size += len(body.GroupAssignment[i].MemberAssignment)
@@ -143,21 +143,21 @@ func (g *Group) applyAssignment(body *kmsg.SyncGroupRequest, at shard.Moment, ou
 	}
 }
 
-func (g *Group) replySync(m *member, handle ResponseHandle, out *shard.Out) {
+func (g *Group) replySync(m *member, handle ResponseHandle, out *shard.Output) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.Version, resp.MemberAssignment = handle.Version, m.Assignment
 	resp.ProtocolType, resp.Protocol = g.protocolNames()
 	out.Reply(handle.Caller, resp)
 }
 
-func (h ResponseHandle) RejectSync(err error, out *shard.Out) {
+func (h ResponseHandle) RejectSync(err error, out *shard.Output) {
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.Version, resp.ErrorCode = h.Version, wire.Code(err)
 	out.Reply(h.Caller, resp)
 }
 
 // failDeferredSync rejects the member's deferred SyncGroup, and reports whether it had one.
-func (m *member) failDeferredSync(err error, out *shard.Out) bool {
+func (m *member) failDeferredSync(err error, out *shard.Output) bool {
 	if !m.deferredSync.waiting {
 		return false
 	}
@@ -175,7 +175,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.HeartbeatRequest, at shard.EventTime, out *shard.Output) {
 	var err error
 	g, ok := gs.shard.Lookup(body.Group).(Server)
 	switch {
@@ -192,7 +192,7 @@ func (gs *Groups) heartbeat(c wire.Caller, _ *wire.Request, body *kmsg.Heartbeat
 }
 
 // Heartbeat renews a member's session. During the join phase, its error tells the member to rejoin.
-func (g *Group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
+func (g *Group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.EventTime) error {
 	m, err := g.validateGeneration(body.MemberID, body.InstanceID, body.Generation)
 	if err != nil {
 		return err

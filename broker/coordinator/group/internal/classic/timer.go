@@ -10,15 +10,15 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-func (m *member) renewSession(at shard.Moment) { m.expireAfter(m.SessionTimeout, at) }
+func (m *member) renewSession(at shard.EventTime) { m.expireAfter(m.SessionTimeout, at) }
 
-func (m *member) expireAfter(d time.Duration, at shard.Moment) {
+func (m *member) expireAfter(d time.Duration, at shard.EventTime) {
 	m.deadline = m.group.Shard.MemberDeadline(d, at)
 	m.alarm.Set(m.group.Shard, m, m.deadline, at)
 }
 
 // Fire expires the member if its deadline has passed.
-func (m *member) Fire(at shard.Moment, out *shard.Out) {
+func (m *member) Fire(at shard.EventTime, out *shard.Output) {
 	switch {
 	case m.removed || !m.alarm.Take(at):
 		return
@@ -48,7 +48,7 @@ func (m *member) Fire(at shard.Moment, out *shard.Out) {
 }
 
 // evict fails m's deferred requests and removes it. The caller must then call memberRemoved.
-func (m *member) evict(out *shard.Out) {
+func (m *member) evict(out *shard.Output) {
 	m.failPendingJoin("", wire.ErrUnknownMember, out)
 	m.failDeferredSync(wire.ErrUnknownMember, out)
 	m.group.remove(m)
@@ -56,7 +56,7 @@ func (m *member) evict(out *shard.Out) {
 
 // memberRemoved starts a rebalance after a member was removed, or tries to complete the one in
 // progress.
-func (g *Group) memberRemoved(cause rebalanceCause, at shard.Moment, out *shard.Out) {
+func (g *Group) memberRemoved(cause rebalanceCause, at shard.EventTime, out *shard.Output) {
 	switch g.state {
 	case stateCompleting, stateStable:
 		g.prepareRebalance(cause, at, out)
@@ -67,7 +67,7 @@ func (g *Group) memberRemoved(cause rebalanceCause, at shard.Moment, out *shard.
 }
 
 // setDeadline makes the group's current phase time out after d.
-func (g *Group) setDeadline(d time.Duration, at shard.Moment) {
+func (g *Group) setDeadline(d time.Duration, at shard.EventTime) {
 	g.deadline = g.Shard.MemberDeadline(d, at)
 	if g.initialRebalance { // the initial delay removes no owner of partitions
 		g.deadline = at.Now.Add(d)
@@ -76,7 +76,7 @@ func (g *Group) setDeadline(d time.Duration, at shard.Moment) {
 }
 
 // Fire ends the group's current phase if its deadline has passed.
-func (g *Group) Fire(at shard.Moment, out *shard.Out) {
+func (g *Group) Fire(at shard.EventTime, out *shard.Output) {
 	if g.groups.ByID[g.ID] != g || !g.alarm.Take(at) {
 		return
 	}
@@ -100,7 +100,7 @@ func (g *Group) Fire(at shard.Moment, out *shard.Out) {
 // delay, it extends the delay instead, up to the rebalance timeout in total.
 //
 // Source: KIP-134.
-func (g *Group) initialDelayExpired(at shard.Moment, out *shard.Out) {
+func (g *Group) initialDelayExpired(at shard.EventTime, out *shard.Output) {
 	if !g.newMemberAdded || g.delayRemaining == 0 {
 		g.completeJoin(at, out)
 		return
@@ -113,9 +113,9 @@ func (g *Group) initialDelayExpired(at shard.Moment, out *shard.Out) {
 
 // restoreEmptySince starts the retention of a loaded empty group's offsets at the time in its
 // record, or now if the record has none.
-func (g *Group) restoreEmptySince(at shard.Moment) {
+func (g *Group) restoreEmptySince(at shard.EventTime) {
 	if g.stateTimestamp != record.NoTimestamp {
-		at = shard.Moment{Now: at.Now, Wall: g.stateTimestamp}
+		at = shard.EventTime{Now: at.Now, Wall: g.stateTimestamp}
 	}
 	g.Shard.Offsets.MarkEmpty(g.ID, at)
 }

@@ -204,7 +204,7 @@ func (s *arbitraryClient) step() {
 	case 0:
 		d := pick(s, time.Millisecond, time.Second, 3*time.Second, 3*time.Second, 7*time.Second, time.Minute, 11*time.Minute)
 		s.said = append(s.said, fmt.Sprint("pass ", d))
-		s.w.Pass(d, func(*shard.Out) {})
+		s.w.Pass(d, func(*shard.Output) {})
 	case 1:
 		if topic, ok := s.w.Image.Topic("u"); !ok || topic.Partitions < 3 {
 			s.said = append(s.said, "u grows")
@@ -217,10 +217,10 @@ func (s *arbitraryClient) step() {
 		if s.IntN(4) == 0 {
 			s.said = append(s.said, "fails over")
 			clear(s.w.Waits)
-			s.w.Load(&shard.Out{})
+			s.w.Load(&shard.Output{})
 		}
 	default:
-		var out shard.Out
+		var out shard.Output
 		req, c := s.request()
 		s.said = append(s.said, fmt.Sprintf("%T%+v", req, req))
 		s.w.Waits[s.w.Asked+1] = func(resp kmsg.Response) {
@@ -257,7 +257,7 @@ func (s *arbitraryClient) live(t *testing.T, seed uint64) {
 	for range 100 {
 		s.step()
 	}
-	s.w.Pass(time.Hour, func(*shard.Out) {})
+	s.w.Pass(time.Hour, func(*shard.Output) {})
 	if n := len(s.w.Waits); n > 0 {
 		t.Errorf("%d requests are never answered", n)
 	}

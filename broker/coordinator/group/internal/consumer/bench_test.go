@@ -41,8 +41,8 @@ func benchGroup(b *testing.B, n int) (*shard.Shard, func(id int, epoch int32, jo
 		if join {
 			r.RebalanceTimeoutMillis, r.SubscribedTopicNames, r.Topics = 60_000, names, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		}
-		var out shard.Out
-		s.Handle(wire.Caller{}, &wire.Request{ClientID: "c", ClientHost: "10.0.0.1", Body: r}, shard.Moment{Now: clock.Instant(now)}, &out)
+		var out shard.Output
+		s.Handle(wire.Caller{}, &wire.Request{ClientID: "c", ClientHost: "10.0.0.1", Body: r}, shard.EventTime{Now: clock.Instant(now)}, &out)
 		for _, r := range out.Records {
 			if err := s.Replay(r); err != nil {
 				b.Fatal(err)
@@ -61,13 +61,13 @@ func BenchmarkConsumerHeartbeat(b *testing.B) {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Version, r.Group, r.MemberID, r.MemberEpoch = 1, "g", "m00001", epoch
 	req := &wire.Request{ClientID: "c", ClientHost: "10.0.0.1", Body: r}
-	var out shard.Out
+	var out shard.Output
 	now := time.Duration(0)
 	b.ReportAllocs()
 	for b.Loop() {
 		now += time.Microsecond
 		out.Replies = out.Replies[:0]
-		s.Handle(wire.Caller{}, req, shard.Moment{Now: clock.Instant(now)}, &out)
+		s.Handle(wire.Caller{}, req, shard.EventTime{Now: clock.Instant(now)}, &out)
 	}
 	if len(out.Records) > 0 || s.Timers.Len() > 3 {
 		b.Fatalf("%d records, %d timers", len(out.Records), s.Timers.Len())

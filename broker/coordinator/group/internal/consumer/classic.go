@@ -77,7 +77,7 @@ var _ classic.Server = (*group)(nil)
 
 // Join handles a JoinGroup for a consumer group. It responds at once, and the member
 // fetches its assignment with SyncGroup.
-func (g *group) Join(req classic.JoinRequest, out *shard.Out) {
+func (g *group) Join(req classic.JoinRequest, out *shard.Output) {
 	recordsBefore := len(out.Records)
 	u := g.newMemberUpdate(req.At, out)
 	if err := u.applyClassicJoin(req); err != nil {
@@ -239,14 +239,14 @@ func (g *group) findMember(id string, instance *string) (*member, error) {
 
 // expectRejoin gives a member its rebalance timeout to rejoin, unless that deadline is already
 // set.
-func (g *group) expectRejoin(sess *session.Session[revocation], m *member, at shard.Moment) {
+func (g *group) expectRejoin(sess *session.Session[revocation], m *member, at shard.EventTime) {
 	if sess.JoinDeadline == clock.Never {
 		sess.JoinDeadline = g.Shard.MemberDeadline(m.rebalanceTimeout(), at)
 		sess.Schedule(at)
 	}
 }
 
-func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest, at shard.Moment, out *shard.Out) {
+func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest, at shard.EventTime, out *shard.Output) {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -285,7 +285,7 @@ func (g *group) Sync(handle classic.ResponseHandle, body *kmsg.SyncGroupRequest,
 //   - The member must revoke partitions (Unrevoked).
 //   - It waits for partitions (Unreleased), and their previous owners have released them.
 //   - The subscribed topics have changed. A Heartbeat writes no records, so the JoinGroup starts the new epoch.
-func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
+func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.EventTime) error {
 	m, err := g.validateClassicMember(body.MemberID, body.InstanceID)
 	switch {
 	case err != nil:
@@ -309,7 +309,7 @@ func (g *group) Heartbeat(body *kmsg.HeartbeatRequest, at shard.Moment) error {
 
 // subscribedTopicsChanged reports whether the subscribed topics differ from those of the group epoch. If they do
 // not, it clears topicsStale. m is any member.
-func (g *group) subscribedTopicsChanged(m *member, at shard.Moment) bool {
+func (g *group) subscribedTopicsChanged(m *member, at shard.EventTime) bool {
 	g.noteImageChanges()
 	if g.topicsStale {
 		u := g.newMemberUpdate(at, nil)
@@ -331,7 +331,7 @@ func (g *group) targetReleased(m *member) bool {
 	return released
 }
 
-func (g *group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.Moment, out *shard.Out) []kmsg.LeaveGroupResponseMember {
+func (g *group) Leave(members []kmsg.LeaveGroupRequestMember, at shard.EventTime, out *shard.Output) []kmsg.LeaveGroupResponseMember {
 	results := make([]kmsg.LeaveGroupResponseMember, len(members))
 	var removed []*member
 	for i := range members {

@@ -141,7 +141,7 @@ func (m *consumerMachine) upgradeDuringRebalance(t *rapid.T) {
 		add(&classicClient{})
 		for i := range len(m.clients)*3 + rapid.IntRange(0, 8).Draw(t, "extra steps") {
 			m.classicStep(m.clients[i%len(m.clients)], rapid.IntRange(0, 3).Draw(t, "lost") == 3)
-			m.w.Pass(time.Millisecond, func(*shard.Out) {})
+			m.w.Pass(time.Millisecond, func(*shard.Output) {})
 		}
 	}
 	m.heartbeat(add(nil), false)
@@ -187,7 +187,7 @@ func (m *consumerMachine) classicStep(c *consumerClient, lost bool) {
 		}
 		m.classicAnswer(c, resp)
 	}
-	var out shard.Out
+	var out shard.Output
 	m.w.Ask(req, &out)
 	m.w.Settle(&out)
 }

@@ -108,7 +108,7 @@ func TestGeneratedCompactionWithArbitraryRecords(t *testing.T) {
 		w.Topic("t", 3)
 		w.Log = slices.Concat(rapid.SliceOf(rapid.SliceOf(rapid.Custom(w.drawRecord))).Draw(t, "log")...)
 		w.checkCompaction(t)
-		w.Load(&shard.Out{})
+		w.Load(&shard.Output{})
 		w.checkLiveKeys()
 		w.checkDrains()
 	})

@@ -31,7 +31,7 @@ func (gs *Groups) migrationAllows(direction string) bool {
 
 // upgrade converts a classic group when a member of the consumer protocol joins it. It appends
 // the records and returns the new group, but does not change the shard.
-func (gs *Groups) upgrade(old *classic.Group, out *shard.Out) (*group, error) {
+func (gs *Groups) upgrade(old *classic.Group, out *shard.Output) (*group, error) {
 	reject := func(reason string) error {
 		return fmt.Errorf("%w: %q is a classic group: %s", wire.ErrGroupNotFound, old.ID, reason)
 	}
@@ -149,7 +149,7 @@ func upgradedMember(c classic.MemberInfo, sub kmsg.ConsumerMemberMetadata, epoch
 
 // completeUpgrade makes the members with a deferred request to the classic group rejoin, and
 // starts the sessions of all members in the consumer group.
-func (g *group) completeUpgrade(old *classic.Group, at shard.Moment, out *shard.Out) {
+func (g *group) completeUpgrade(old *classic.Group, at shard.EventTime, out *shard.Output) {
 	old.RejectDeferred(out)
 	for _, m := range g.members {
 		g.renewDeadlines(m, at)
@@ -160,7 +160,7 @@ func (g *group) completeUpgrade(old *classic.Group, at shard.Moment, out *shard.
 
 // scheduleDowngrade schedules a downgradeCheck for the next instant, by when the current
 // operation's records have been replayed.
-func (g *group) scheduleDowngrade(at shard.Moment) {
+func (g *group) scheduleDowngrade(at shard.EventTime) {
 	g.Shard.Timers.Add(at.Now+1, downgradeCheck{g.groups, g.ID})
 }
 
@@ -171,7 +171,7 @@ type downgradeCheck struct {
 	group  string
 }
 
-func (check downgradeCheck) Fire(at shard.Moment, out *shard.Out) {
+func (check downgradeCheck) Fire(at shard.EventTime, out *shard.Output) {
 	gs := check.groups
 	g := gs.ByID[check.group]
 	if g == nil || !g.HasMembers() || !gs.migrationAllows("downgrade") {

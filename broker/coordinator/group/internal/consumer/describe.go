@@ -29,7 +29,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) consumerGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg.ConsumerGroupDescribeRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) consumerGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg.ConsumerGroupDescribeRequest, at shard.EventTime, out *shard.Output) {
 	resp := &kmsg.ConsumerGroupDescribeResponse{Version: body.Version}
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(body.Groups))
 	for i, id := range body.Groups {

@@ -11,7 +11,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/coordinator/group/internal/validate"
 )
 
-func (w *consumerWorld) advance(d time.Duration) { w.Pass(d, func(*shard.Out) {}) }
+func (w *consumerWorld) advance(d time.Duration) { w.Pass(d, func(*shard.Output) {}) }
 
 // offsetRecord is a commit for partition 0 of topic t at the current time.
 func (w *consumerWorld) offsetRecord(group string) shard.Record {
@@ -42,7 +42,7 @@ func newExpiryWorld(t *testing.T) *consumerWorld {
 func TestUnverifiedWallTimePostponesExpiry(t *testing.T) {
 	w := newExpiryWorld(t)
 	w.Log = []shard.Record{w.offsetRecord("simple"), groupRecord("consumer"), emptyClassicRecord("classic")}
-	w.Load(&shard.Out{})
+	w.Load(&shard.Output{})
 	w.Skew = 24 * time.Hour
 	w.advance(w.Config.Retention + time.Minute)
 	if ids := w.Shard.GroupIDs(); len(ids) != 3 {
@@ -60,7 +60,7 @@ func TestRetentionDoesNotStartAtUnverifiedWallTime(t *testing.T) {
 		w := newExpiryWorld(t)
 		w.Log = []shard.Record{w.offsetRecord("g"), groupRecord("g")}
 		w.Now, w.Skew = 48*time.Hour, skew
-		w.Load(&shard.Out{})
+		w.Load(&shard.Output{})
 		w.Skew = 0
 		w.advance(w.Config.Retention - time.Second)
 		if !w.Shard.Offsets.Has("g") {
@@ -75,7 +75,7 @@ func TestRetentionDoesNotStartAtUnverifiedWallTime(t *testing.T) {
 
 func TestRetentionOfEmptyConsumerGroupSurvivesReload(t *testing.T) {
 	w := newExpiryWorld(t)
-	w.Settle(&shard.Out{Records: []shard.Record{w.offsetRecord("g")}})
+	w.Settle(&shard.Output{Records: []shard.Record{w.offsetRecord("g")}})
 	w.Now += w.Config.Retention
 	w.join("a", nil, "t")
 	w.leave("a", nil, validate.LeaveEpoch)
@@ -87,7 +87,7 @@ func TestRetentionOfEmptyConsumerGroupSurvivesReload(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.Shard.Start(w.At(), &shard.Out{})
+		w.Shard.Start(w.At(), &shard.Output{})
 		w.advance(w.Config.Retention / 3)
 		if got := w.Shard.Offsets.Has("g"); got != want {
 			t.Fatalf("after %d/3 of the retention: has offsets = %v, want %v", i+1, got, want)

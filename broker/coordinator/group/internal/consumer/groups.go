@@ -109,7 +109,7 @@ func (m *member) OwnedSince(epoch int32, topic metadata.TopicID, index int32) bo
 
 // StartGroup runs when a new coordinator has replayed its partition of __consumer_offsets. It repairs a consumer group
 // (KIP-848) that the log has left inconsistent, and starts its members' sessions.
-func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) StartGroup(id string, at shard.EventTime, out *shard.Output) {
 	g := gs.ByID[id]
 	if g == nil {
 		return
@@ -137,7 +137,7 @@ func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
 	// The retention of an empty group's offsets counts from its last epoch record, which the last
 	// member's departure wrote. If that time is unknown, it counts from now.
 	if !g.HasMembers() && g.epochTimestamp > 0 {
-		gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
+		gs.shard.Offsets.MarkEmpty(id, shard.EventTime{Wall: g.epochTimestamp})
 	}
 	// Topics may have changed since the records were written, so the next heartbeat checks them.
 	g.topicsStale, g.regexesStale = true, true
@@ -147,7 +147,7 @@ func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
 }
 
 // Start starts the periodic timer that deletes groups without members and offsets.
-func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
+func (gs *Groups) Start(at shard.EventTime, _ *shard.Output) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 // reindex ends loading by rebuilding owners and staticMemberIDs from the members. It returns the
 // members that still share a partition or an instance id: none, unless the log lost records.
@@ -184,7 +184,7 @@ func (g *group) reindex() (conflicting []*member) {
 
 // tombstoneUnused deletes the target assignments and regular expressions that belong to no
 // member. Older releases and partly committed decisions can leave them in the log.
-func (g *group) tombstoneUnused(out *shard.Out) {
+func (g *group) tombstoneUnused(out *shard.Output) {
 	for _, id := range slices.Sorted(maps.Keys(g.targetAssignments)) {
 		if g.membersByID[id] == nil {
 			g.Write(format.ConsumerTarget, id, nil, out)

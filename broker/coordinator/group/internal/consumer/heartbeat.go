@@ -26,7 +26,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.EventTime, out *shard.Output) {
 	resp := &kmsg.ConsumerGroupHeartbeatResponse{Version: body.Version}
 	if handled := gs.tryNoOpHeartbeat(r, body, at, resp); !handled {
 		recordsBefore := len(out.Records)
@@ -43,7 +43,7 @@ func (gs *Groups) consumerGroupHeartbeat(c wire.Caller, r *wire.Request, body *k
 // tryNoOpHeartbeat handles a heartbeat that changes nothing, as almost all do. For any other it
 // does nothing and returns false.
 func (gs *Groups) tryNoOpHeartbeat(
-	r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.Moment, resp *kmsg.ConsumerGroupHeartbeatResponse,
+	r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.EventTime, resp *kmsg.ConsumerGroupHeartbeatResponse,
 ) bool {
 	g := gs.ByID[body.Group]
 	joinsOrLeaves := body.MemberEpoch <= 0
@@ -113,7 +113,7 @@ func (gs *Groups) validateHeartbeat(body *kmsg.ConsumerGroupHeartbeatRequest) er
 // update handles a heartbeat that may change the group. After an error, the caller
 // must discard the records that it appended.
 func (gs *Groups) update(
-	c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.Moment, out *shard.Out, resp *kmsg.ConsumerGroupHeartbeatResponse,
+	c wire.Caller, r *wire.Request, body *kmsg.ConsumerGroupHeartbeatRequest, at shard.EventTime, out *shard.Output, resp *kmsg.ConsumerGroupHeartbeatResponse,
 ) error {
 	if err := gs.validateHeartbeat(body); err != nil {
 		return err
@@ -210,7 +210,7 @@ func toResponse(set partset.Set) *kmsg.ConsumerGroupHeartbeatResponseAssignment 
 // getOrCreate returns the consumer group of an id. For a joining member it creates the
 // group if necessary, or converts a classic group. The caller must add a new group to the
 // shard.
-func (gs *Groups) getOrCreate(id string, isJoin bool, out *shard.Out) (*group, error) {
+func (gs *Groups) getOrCreate(id string, isJoin bool, out *shard.Output) (*group, error) {
 	if g := gs.ByID[id]; g != nil {
 		return g, nil
 	}
@@ -322,7 +322,7 @@ func (u *memberUpdate) applyHeartbeat(r *wire.Request, body *kmsg.ConsumerGroupH
 
 // leave removes a member. A static member that leaves temporarily instead keeps its
 // partitions until it returns or its session expires.
-func (gs *Groups) leave(body *kmsg.ConsumerGroupHeartbeatRequest, at shard.Moment, out *shard.Out, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
+func (gs *Groups) leave(body *kmsg.ConsumerGroupHeartbeatRequest, at shard.EventTime, out *shard.Output, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
 	g := gs.ByID[body.Group]
 	if g == nil {
 		return fmt.Errorf("%w: consumer group %q", wire.ErrGroupNotFound, body.Group)
@@ -361,7 +361,7 @@ func (gs *Groups) leave(body *kmsg.ConsumerGroupHeartbeatRequest, at shard.Momen
 
 // fenceMembers removes members and increments the group epoch. The next heartbeat computes the
 // new target assignment.
-func (g *group) fenceMembers(removed []*member, at shard.Moment, out *shard.Out) {
+func (g *group) fenceMembers(removed []*member, at shard.EventTime, out *shard.Output) {
 	// leaving counts the removed subscribers of each regular expression. An expression's record is deleted
 	// with its last subscriber.
 	leaving := map[string]int{}

@@ -126,7 +126,7 @@ func (m *consumerMachine) heartbeat(c *consumerClient, lost bool) {
 			c.wants = nil
 		}
 	}
-	var out shard.Out
+	var out shard.Output
 	m.w.Conn = c.conn
 	resp := m.w.Ask(r, &out).(*kmsg.ConsumerGroupHeartbeatResponse)
 	m.w.Settle(&out)
@@ -186,7 +186,7 @@ func (m *consumerMachine) leave(c *consumerClient, epoch int32) {
 	r.Version, r.Group, r.MemberID, r.MemberEpoch, r.InstanceID = 1, "g", c.id, epoch, c.instance
 	c.abandon()
 	c.gone = true
-	var out shard.Out
+	var out shard.Output
 	m.w.Ask(r, &out)
 	m.w.Settle(&out)
 }
@@ -253,7 +253,7 @@ func (m *consumerMachine) checkTargetAssignment(t *rapid.T, g *group) {
 	if g.epoch != g.targetEpoch || g.topicsStale || g.regexesStale || g.topicsVersion != g.Shard.TopicsVersion || len(g.members) == 0 {
 		return
 	}
-	turn := g.newMemberUpdate(m.w.At(), &shard.Out{})
+	turn := g.newMemberUpdate(m.w.At(), &shard.Output{})
 	wanted := map[partset.Partition]int{}
 	for _, member := range g.members {
 		for _, topic := range turn.topicsOf(member) {
@@ -291,7 +291,7 @@ func TestAssignmentArrivesBeforeThePreviousOneIsAcknowledged(t *testing.T) {
 	m.w.Topic("t", 1)
 	m.heartbeat(c, false)
 	m.w.Topic("t", 2)
-	m.w.Pass(5*time.Second, func(*shard.Out) {})
+	m.w.Pass(5*time.Second, func(*shard.Output) {})
 	m.heartbeat(c, false) // applies the first assignment, and receives the second
 	m.heartbeat(c, false) // acknowledges the first
 	c.applyAssignment()
@@ -344,7 +344,7 @@ func checkConsumerModel(t *testing.T, mixed bool) {
 				m.clients = slices.DeleteFunc(m.clients, func(c *consumerClient) bool { return c.gone })
 			},
 			"pass": func(t *rapid.T) {
-				m.w.Pass(time.Duration(rapid.SampledFrom([]int{1, 5, 15, 30}).Draw(t, "seconds"))*time.Second, func(*shard.Out) {})
+				m.w.Pass(time.Duration(rapid.SampledFrom([]int{1, 5, 15, 30}).Draw(t, "seconds"))*time.Second, func(*shard.Output) {})
 			},
 			"grow": func(t *rapid.T) {
 				name := rapid.SampledFrom([]string{"t", "u", "v", "v2"}).Draw(t, "topic")
@@ -374,7 +374,7 @@ func checkConsumerModel(t *testing.T, mixed bool) {
 					}
 				}
 				clear(m.w.Waits)
-				var out shard.Out
+				var out shard.Output
 				if m.w.Load(&out); len(out.Records) > 0 {
 					t.Fatalf("loading an intact log wrote %s", m.w.record(out.Records[0]))
 				}
@@ -405,7 +405,7 @@ func (m *consumerMachine) converge(t *rapid.T) {
 				m.check(t)
 			}
 		}
-		m.w.Pass(4*time.Second, func(*shard.Out) {})
+		m.w.Pass(4*time.Second, func(*shard.Output) {})
 	}
 	g := groupsOf(m.w.Shard).ByID["g"]
 	if k := shard.PartOf[*classic.Groups](m.w.Shard).ByID["g"]; k != nil && k.Summary().Members > 0 {
@@ -444,7 +444,7 @@ func (m *consumerMachine) converge(t *rapid.T) {
 	if alive != len(g.members) {
 		t.Fatalf("%d alive, %d members", alive, len(g.members))
 	}
-	turn := g.newMemberUpdate(m.w.At(), &shard.Out{})
+	turn := g.newMemberUpdate(m.w.At(), &shard.Output{})
 	for _, member := range g.members {
 		for _, topic := range turn.topicsOf(member) {
 			for i := range topic.Partitions {

@@ -23,7 +23,7 @@ func (otherGroup) HasMembers() bool { return true }
 func TestGroupOfAnotherTypeRejectsBothProtocols(t *testing.T) {
 	w := newConsumerWorld(t, shard.DefaultConfig())
 	w.Shard.Protocols = append(w.Shard.Protocols, otherGroups{})
-	var out shard.Out
+	var out shard.Output
 	expect := func(api string, code int16, want error) {
 		t.Helper()
 		if code != wire.Code(want) {
@@ -66,8 +66,8 @@ func TestEmptyConsumerGroupRejectsMemberFetch(t *testing.T) {
 			t.Errorf("%v at %d: %v, want %v", c.member, c.epoch, err, c.want)
 		}
 	}
-	var out shard.Out
-	s.Handle(wire.Caller{}, &wire.Request{Body: &kmsg.OffsetDeleteRequest{Group: "g"}}, shard.Moment{}, &out)
+	var out shard.Output
+	s.Handle(wire.Caller{}, &wire.Request{Body: &kmsg.OffsetDeleteRequest{Group: "g"}}, shard.EventTime{}, &out)
 	if k.HasMembers() || k.Subscribes("a") || out.Replies[0].Response.Body.(*kmsg.OffsetDeleteResponse).ErrorCode != 0 {
 		t.Errorf("%+v", k)
 	}

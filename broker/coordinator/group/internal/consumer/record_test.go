@@ -98,7 +98,7 @@ func TestConsumerRecordsOfOtherKafkaVersions(t *testing.T) {
 // TestPartitionOfTwoMembersIsNotReplayed: a loaded shard rejects a second owner.
 func TestPartitionOfTwoMembersIsNotReplayed(t *testing.T) {
 	s := newShard(shard.DefaultConfig(), nil, metadata.Image{})
-	s.Start(shard.Moment{}, &shard.Out{})
+	s.Start(shard.EventTime{}, &shard.Output{})
 	has := func(id string, partitions ...int32) shard.Record {
 		m := member{progress: progress{Assigned: partset.Set{{Topic: metadata.TopicID{1}, Partitions: partitions, Epochs: make([]int32, len(partitions))}}}}
 		return shard.NewRecord(format.ConsumerProgress, "g", id, m.encodeCurrentAssignment())

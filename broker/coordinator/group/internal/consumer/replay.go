@@ -142,7 +142,7 @@ func (g *group) applyMemberValue(k format.Key, value []byte) (err error) {
 	return nil
 }
 
-func (g *group) Tombstone(out *shard.Out) {
+func (g *group) Tombstone(out *shard.Output) {
 	for _, m := range g.members {
 		g.Write(format.ConsumerProgress, m.id, nil, out)
 	}

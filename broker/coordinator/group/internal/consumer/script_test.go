@@ -134,7 +134,7 @@ func (w *consumerWorld) owned(d *datadriven.TestData) []kmsg.ConsumerGroupHeartb
 }
 
 func (w *consumerWorld) command(d *datadriven.TestData) string {
-	var out shard.Out
+	var out shard.Output
 	var b strings.Builder
 	group := w.arg(d, "group", "g")
 	w.Conn = uint64(w.number(d, "conn", 1))
@@ -175,7 +175,7 @@ func (w *consumerWorld) command(d *datadriven.TestData) string {
 		if err != nil {
 			w.T.Fatalf("%s: %v", d.Pos, err)
 		}
-		w.Pass(dur, func(out *shard.Out) {
+		w.Pass(dur, func(out *shard.Output) {
 			var step strings.Builder
 			if w.print(&step, out); step.Len() > 0 {
 				fmt.Fprintf(&b, "at %v\n%s", w.Now, step.String())
@@ -273,14 +273,14 @@ func (w *consumerWorld) assignment(a assignor.Assignment) string {
 	return "[" + strings.Join(list, " ") + "]"
 }
 
-func (w *consumerWorld) print(b *strings.Builder, out *shard.Out) {
+func (w *consumerWorld) print(b *strings.Builder, out *shard.Output) {
 	for _, r := range out.Records {
 		fmt.Fprintf(b, "record %s\n", w.record(r))
 	}
 	for _, r := range out.Replies {
 		w.printReply(b, r.Response.Body)
 	}
-	for _, l := range out.Lines {
+	for _, l := range out.LogEntries {
 		fmt.Fprintf(b, "%v %s", l.Level, l.Text)
 		for _, a := range l.Attrs {
 			fmt.Fprintf(b, " %v", a)

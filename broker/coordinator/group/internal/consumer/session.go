@@ -25,7 +25,7 @@ func (g *group) sessionTimeout(m *member) time.Duration {
 }
 
 // renewDeadlines renews m's session, and starts or cancels its revocation deadline.
-func (g *group) renewDeadlines(m *member, at shard.Moment) {
+func (g *group) renewDeadlines(m *member, at shard.EventTime) {
 	sess := g.sessions.Open(m.id)
 	switch {
 	// Only a member of the consumer protocol that has partitions to revoke has this deadline.
@@ -50,7 +50,7 @@ func (g *group) Identify(id string) (shard.Identity, int32, bool) {
 	return shard.Identity{}, 0, false
 }
 
-func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.EventTime, out *shard.Output) {
 	var removed []*member
 	for _, id := range ids {
 		removed = append(removed, g.membersByID[id])

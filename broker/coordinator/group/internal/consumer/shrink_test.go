@@ -30,11 +30,11 @@ func TestExpiredGroupsReleaseMemory(t *testing.T) {
 		replay(groupRecord(id), shard.NewRecord(format.ConsumerMember, id, "m", new(member).encodeMetadata()), w.offsetRecord(id))
 		replay(emptyClassicRecord("classic-" + id))
 	}
-	s.Start(w.At(), &shard.Out{})
+	s.Start(w.At(), &shard.Output{})
 	start, end := w.At(), w.Config.Retention+4*w.Config.RetentionCheck
 	for now := s.NextWake(); now <= clock.Instant(end); now = s.NextWake() {
-		var out shard.Out
-		s.Wake(shard.Moment{Now: now, Wall: start.Wall + record.Timestamp(now.Sub(start.Now).Milliseconds())}, &out)
+		var out shard.Output
+		s.Wake(shard.EventTime{Now: now, Wall: start.Wall + record.Timestamp(now.Sub(start.Now).Milliseconds())}, &out)
 		replay(out.Records...)
 	}
 	if n := len(s.GroupIDs()); n > 0 {

@@ -26,7 +26,7 @@ func (w *consumerWorld) leave(id string, instance *string, epoch int32) {
 }
 
 func (w *consumerWorld) mustHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) {
-	var out shard.Out
+	var out shard.Output
 	r.Version, r.Group = 1, "g"
 	if resp := w.Ask(r, &out).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {
 		w.T.Fatalf("heartbeat of %s: %s", r.MemberID, errorName(resp.ErrorCode))
@@ -41,7 +41,7 @@ func TestSessionExpiryDoesNotRecreateDowngradedGroup(t *testing.T) {
 	r.Group, r.ProtocolType, r.SessionTimeoutMillis = "g", classic.ConsumerProtocolType, 6000
 	sub := kmsg.ConsumerMemberMetadata{Topics: []string{"t"}}
 	r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: sub.AppendTo(nil)}}
-	var out shard.Out
+	var out shard.Output
 	w.Ask(r, &out)
 	w.Settle(&out)
 	w.leave("a", nil, validate.LeaveEpoch)

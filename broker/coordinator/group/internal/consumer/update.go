@@ -28,8 +28,8 @@ import (
 type memberUpdate struct {
 	shard *shard.Shard
 	group *group
-	at    shard.Moment
-	out   *shard.Out
+	at    shard.EventTime
+	out   *shard.Output
 
 	client *wire.RequestContext // of a ConsumerGroupHeartbeat, and otherwise nil
 
@@ -47,7 +47,7 @@ type memberUpdate struct {
 	causedBy        shard.Identity      // the member, if it caused that
 }
 
-func (g *group) newMemberUpdate(at shard.Moment, out *shard.Out) *memberUpdate {
+func (g *group) newMemberUpdate(at shard.EventTime, out *shard.Output) *memberUpdate {
 	g.noteImageChanges()
 	return &memberUpdate{shard: g.Shard, group: g, at: at, out: out, groupEpoch: g.epoch, targetEpoch: g.targetEpoch}
 }
@@ -77,7 +77,7 @@ func (u *memberUpdate) replaceStaticMember(old *member, id string) {
 }
 
 // tombstoneMember appends the tombstones of a member.
-func (g *group) tombstoneMember(m *member, out *shard.Out) {
+func (g *group) tombstoneMember(m *member, out *shard.Output) {
 	g.Write(format.ConsumerProgress, m.id, nil, out)
 	g.Write(format.ConsumerTarget, m.id, nil, out)
 	g.Write(format.ConsumerMember, m.id, nil, out)
@@ -136,7 +136,7 @@ func (u *memberUpdate) dropsTopicOf(target assignor.Assignment) bool {
 }
 
 // awaitsInterval reports whether the group's last target assignment is too recent for another.
-func (g *group) awaitsInterval(at shard.Moment) bool {
+func (g *group) awaitsInterval(at shard.EventTime) bool {
 	return at.Now < g.Pace.Due(&g.Base, "consumer.assignment.interval.ms")
 }
 

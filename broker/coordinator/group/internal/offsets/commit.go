@@ -25,7 +25,7 @@ func init() {
 
 // offsetCommit commits a group's offsets. An unknown partition and too much metadata fail
 // only that partition. Any other error fails all partitions that exist.
-func (s *Store) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at shard.Moment, out *shard.Out) {
+func (s *Store) offsetCommit(c wire.Caller, _ *wire.Request, body *kmsg.OffsetCommitRequest, at shard.EventTime, out *shard.Output) {
 	resp := body.ResponseKind().(*kmsg.OffsetCommitResponse)
 	memberErr := s.shard.LookupOrSimple(body.Group).ValidateCommit(body, at)
 	records, err := s.buildCommitRecords(body, resp, memberErr, at)
@@ -58,7 +58,7 @@ func isUnknownPartition(code int16) bool {
 // memberErr is the result of validating the request's member and epoch. It is returned, with one exception
 // (KIP-1251): a member of a consumer or streams group may commit with an older epoch than its current one, if it has
 // owned every partition of the request since that epoch.
-func (s *Store) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at shard.Moment) ([]shard.Record, error) {
+func (s *Store) buildCommitRecords(body *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse, memberErr error, at shard.EventTime) ([]shard.Record, error) {
 	initCommitResponse(body, resp)
 	if !format.FitsStringField(body.Group) {
 		return nil, wire.ErrInvalidGroupID
@@ -174,7 +174,7 @@ func (s *Store) lookupTopic(byID bool, id metadata.TopicID, name string) (*metad
 
 // commitRecord returns the record of one committed offset. Only version 1 lets the client set the commit
 // time, and only versions 2 to 4 the retention.
-func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at shard.Moment) shard.Record {
+func commitRecord(body *kmsg.OffsetCommitRequest, t *metadata.Topic, p *kmsg.OffsetCommitRequestTopicPartition, at shard.EventTime) shard.Record {
 	c := committedOffset{
 		topicID: t.ID, offset: record.Offset(p.Offset), leaderEpoch: record.LeaderEpoch(p.LeaderEpoch),
 		commitTime: at.Time(), expireTime: record.NoTimestamp,

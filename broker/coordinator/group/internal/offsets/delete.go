@@ -18,7 +18,7 @@ func init() {
 // offsetDelete deletes a group's offsets, except those of topics that a member subscribes to.
 //
 // Source: KIP-496.
-func (s *Store) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDeleteRequest, at shard.Moment, out *shard.Out) {
+func (s *Store) offsetDelete(c wire.Caller, _ *wire.Request, body *kmsg.OffsetDeleteRequest, at shard.EventTime, out *shard.Output) {
 	resp := body.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	g := s.shard.LookupOrSimple(body.Group)
 	if err := validateOffsetDelete(g); err != nil {
@@ -57,7 +57,7 @@ func validateOffsetDelete(g shard.Group) error {
 
 // deleteOffset appends the tombstone of one partition's offset, if it has a committed offset or one that is
 // pending in a transaction. t is nil for an unknown topic.
-func (s *Store) deleteOffset(group string, t *metadata.Topic, index int32, subscribed bool, out *shard.Out) error {
+func (s *Store) deleteOffset(group string, t *metadata.Topic, index int32, subscribed bool, out *shard.Output) error {
 	switch {
 	case !shard.ValidPartition(t, index):
 		return metadata.ErrUnknownTopic

@@ -47,7 +47,7 @@ const minCheckInterval = time.Millisecond
 // MarkEmpty records that a group's last member left at the given time, from which the retention of its
 // offsets counts. During a load it is called with the time in the group's records. If they have none,
 // StartGroup calls it with the time of the load.
-func (s *Store) MarkEmpty(group string, at shard.Moment) {
+func (s *Store) MarkEmpty(group string, at shard.EventTime) {
 	if o := s.byGroup[group]; o != nil {
 		o.emptySince = at.Time()
 		if at.WallUnverified {
@@ -57,7 +57,7 @@ func (s *Store) MarkEmpty(group string, at shard.Moment) {
 }
 
 // StartGroup derives the transient times of a loaded group.
-func (s *Store) StartGroup(id string, at shard.Moment, _ *shard.Out) {
+func (s *Store) StartGroup(id string, at shard.EventTime, _ *shard.Output) {
 	o := s.byGroup[id]
 	if o == nil {
 		return
@@ -76,7 +76,7 @@ func (s *Store) StartGroup(id string, at shard.Moment, _ *shard.Out) {
 
 // Start deletes the orphaned offsets of a loaded shard, and starts the periodic expiry
 // check.
-func (s *Store) Start(at shard.Moment, out *shard.Out) {
+func (s *Store) Start(at shard.EventTime, out *shard.Output) {
 	s.cleanup.queued.any, s.cleanup.checkedAt = true, at.Time()
 	s.startOrphanSweep(at, out)
 	s.startMoves(at, out)
@@ -84,7 +84,7 @@ func (s *Store) Start(at shard.Moment, out *shard.Out) {
 }
 
 // topicsDeleted starts to delete the offsets of the topics that d deletes.
-func (s *Store) topicsDeleted(d metadata.Delta, at shard.Moment, out *shard.Out) {
+func (s *Store) topicsDeleted(d metadata.Delta, at shard.EventTime, out *shard.Output) {
 	if len(d.Deleted) == 0 {
 		return
 	}
@@ -100,7 +100,7 @@ func (s *Store) topicsDeleted(d metadata.Delta, at shard.Moment, out *shard.Out)
 	s.startOrphanSweep(at, out)
 }
 
-func (s *Store) startOrphanSweep(at shard.Moment, out *shard.Out) {
+func (s *Store) startOrphanSweep(at shard.EventTime, out *shard.Output) {
 	if c := &s.cleanup; c.orphans.Request() {
 		c.sweeping, c.queued = c.queued, deletedTopics{}
 		s.deleteOrphans(at, out)
@@ -110,7 +110,7 @@ func (s *Store) startOrphanSweep(at shard.Moment, out *shard.Out) {
 // orphanCheck is the timer that continues deleteOrphans.
 type orphanCheck struct{ store *Store }
 
-func (check orphanCheck) Fire(at shard.Moment, out *shard.Out) {
+func (check orphanCheck) Fire(at shard.EventTime, out *shard.Output) {
 	if len(out.Records) > 0 { // one of them may move an offset to the key of an orphan
 		check.store.shard.Timers.Add(at.NextSlice(), check)
 		return
@@ -119,7 +119,7 @@ func (check orphanCheck) Fire(at shard.Moment, out *shard.Out) {
 }
 
 // deleteOrphans tombstones the next slice of the offsets of deleted topics.
-func (s *Store) deleteOrphans(at shard.Moment, out *shard.Out) {
+func (s *Store) deleteOrphans(at shard.EventTime, out *shard.Output) {
 	c := &s.cleanup
 	var deleted deletionCounts
 	if ended := s.tombstoneSlice(&c.orphans, orphanCheck{s}, s.findOrphans, &deleted, at, out); ended {
@@ -162,7 +162,7 @@ func (s *Store) isOrphan(name string, nameDeleted bool, c *committedOffset) bool
 	return s.shard.Image.Deleted(c.topicID)
 }
 
-func (s *Store) scheduleExpiry(at shard.Moment) {
+func (s *Store) scheduleExpiry(at shard.EventTime) {
 	s.shard.Timers.Add(at.Now.Add(max(s.shard.Config.RetentionCheck, minCheckInterval)), &expiryCheck{store: s})
 }
 
@@ -176,7 +176,7 @@ type expiryCheck struct {
 	deleted   deletionCounts
 }
 
-func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
+func (check *expiryCheck) Fire(at shard.EventTime, out *shard.Output) {
 	s := check.store
 	if s.shard.PostponeIfClockUnverified(check, at) {
 		return
@@ -215,7 +215,7 @@ func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 		return
 	}
 	if deleted.offsets > 0 {
-		out.Lines = append(out.Lines, shard.Line{Level: slog.LevelInfo, Text: "committed offsets expired", Attrs: []slog.Attr{
+		out.LogEntries = append(out.LogEntries, shard.LogEntry{Level: slog.LevelInfo, Text: "committed offsets expired", Attrs: []slog.Attr{
 			slog.Int("offsets", deleted.offsets), slog.Int("groups", deleted.groups), slog.String("group", deleted.firstGroup),
 		}})
 	}
@@ -224,7 +224,7 @@ func (check *expiryCheck) Fire(at shard.Moment, out *shard.Out) {
 }
 
 // survey runs the next slice of the first pass of a check.
-func (s *Store) survey(check *expiryCheck, at shard.Moment, out *shard.Out) (ended bool) {
+func (s *Store) survey(check *expiryCheck, at shard.EventTime, out *shard.Output) (ended bool) {
 	if check.renewed == nil {
 		check.renewed = renewals{}
 	}
@@ -322,7 +322,7 @@ type offsetVisitor func(block *offsetBlock, offset *committedOffset) (more bool)
 //
 // The slice also ends at half a batch: the deletion need not be atomic, and other operations need room too.
 func (s *Store) tombstoneSlice(
-	sweep *component.Sweep, resume shard.Timer, find offsetFinder, deleted *deletionCounts, at shard.Moment, out *shard.Out,
+	sweep *component.Sweep, resume shard.Timer, find offsetFinder, deleted *deletionCounts, at shard.EventTime, out *shard.Output,
 ) (ended bool) {
 	size := shard.BatchOverhead
 	var group string

@@ -32,7 +32,7 @@ func init() {
 }
 
 // offsetFetch returns committed offsets. An unknown group is not an error; it has no offsets.
-func (s *Store) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFetchRequest, at shard.Moment, out *shard.Out) {
+func (s *Store) offsetFetch(c wire.Caller, _ *wire.Request, body *kmsg.OffsetFetchRequest, at shard.EventTime, out *shard.Output) {
 	resp := body.ResponseKind().(*kmsg.OffsetFetchResponse)
 	if body.Version < 8 {
 		out.Reply(c, s.fetchSingleGroup(body, resp))

@@ -50,7 +50,7 @@ func newOffsetMachine(t *rapid.T) *offsetMachine {
 	cfg.MaxRecordBytes = rapid.SampledFrom([]int{600, 1 << 20}).Draw(t, "batch")
 	m := &offsetMachine{offsetWorld: newOffsetWorld(t, cfg), kept: map[offsetKey]keptOffset{}, left: map[string]record.Timestamp{}}
 	for _, name := range offsetTopics {
-		m.setImage(&shard.Out{}, m.created(name, offsetPartitions)...)
+		m.setImage(&shard.Output{}, m.created(name, offsetPartitions)...)
 	}
 	return m
 }
@@ -60,7 +60,7 @@ func drawOffsetTopic(t *rapid.T) string { return rapid.SampledFrom(offsetTopics)
 
 // lived advances time, and runs the timers that are due.
 func (m *offsetMachine) lived(d time.Duration) {
-	var out shard.Out
+	var out shard.Output
 	m.pass(d, &out)
 	m.expire(out.Records)
 }
@@ -185,7 +185,7 @@ func (m *offsetMachine) Commit(t *rapid.T) {
 	if err := read.ReadFrom(req.AppendTo(nil)); err != nil {
 		t.Fatal(err)
 	}
-	var out shard.Out
+	var out shard.Output
 	resp := m.handle(read, &out).(*kmsg.OffsetCommitResponse)
 	for i, p := range resp.Topics[0].Partitions {
 		if (p.ErrorCode != 0) != (wrong[i] || !allowed) {
@@ -215,7 +215,7 @@ func (m *offsetMachine) Delete(t *rapid.T) {
 	for k := range m.kept {
 		any = any || k.group == req.Group
 	}
-	resp := m.handle(req, &shard.Out{}).(*kmsg.OffsetDeleteResponse)
+	resp := m.handle(req, &shard.Output{}).(*kmsg.OffsetDeleteResponse)
 	_, exists := m.ids[topic]
 	members := g != nil && len(g.members) > 0
 	want, wantAll := int16(0), int16(0)
@@ -244,7 +244,7 @@ func (m *offsetMachine) Forget(t *rapid.T) {
 		return
 	}
 	delete(m.groups, id)
-	var out shard.Out
+	var out shard.Output
 	m.shard.Offsets.TombstoneAll(id, &out)
 	m.settle(&out)
 	maps.DeleteFunc(m.kept, func(k offsetKey, _ keptOffset) bool { return k.group == id })
@@ -271,7 +271,7 @@ func (m *offsetMachine) Topics(t *rapid.T) {
 		if len(records) == 0 || rapid.Bool().Draw(t, "again") {
 			records = append(records, m.created(name, offsetPartitions)...)
 		}
-		var out shard.Out
+		var out shard.Output
 		m.setImage(&out, records...)
 	}
 	if away {
@@ -294,7 +294,7 @@ func (m *offsetMachine) reload() {
 		}
 	}
 	m.from = m.at().Wall
-	m.load(&shard.Out{})
+	m.load(&shard.Output{})
 }
 
 // Check fetches all offsets: by topic name, by topic id, and without naming topics.
@@ -328,7 +328,7 @@ func (m *offsetMachine) check(t *rapid.T, id string) {
 			}
 			req.Groups = []kmsg.OffsetFetchRequestGroup{ask}
 			got := map[offsetKey]string{}
-			resp := m.handle(req, &shard.Out{}).(*kmsg.OffsetFetchResponse)
+			resp := m.handle(req, &shard.Output{}).(*kmsg.OffsetFetchResponse)
 			for _, topic := range resp.Groups[0].Topics {
 				for _, p := range topic.Partitions {
 					if p.Offset >= 0 {
@@ -372,9 +372,9 @@ func TestGeneratedOffsetsAreAMap(t *testing.T) {
 		t.Repeat(rapid.StateMachineActions(m))
 		shardtest.CheckCompaction(t, rapid.Uint64().Draw(t, "compaction seed"), newShard, m.cfg, m.image, m.history)
 		for _, name := range slices.Sorted(maps.Keys(m.ids)) {
-			m.setImage(&shard.Out{}, m.deleted(name))
+			m.setImage(&shard.Output{}, m.deleted(name))
 		}
-		m.pass(time.Second, &shard.Out{})
+		m.pass(time.Second, &shard.Output{})
 		clear(m.groups) // fake groups never expire
 		for _, id := range m.shard.GroupIDs() {
 			m.shard.ReleaseID(id) // nor do they release their ids

@@ -88,16 +88,16 @@ func BenchmarkExpiryCheckOf100kOffsets(b *testing.B) {
 	}
 	for b.Loop() {
 		s.Timers = clock.Deadlines[shard.Timer]{}
-		(&expiryCheck{store: storeOf(s)}).Fire(shard.Moment{Wall: 8}, &shard.Out{})
+		(&expiryCheck{store: storeOf(s)}).Fire(shard.EventTime{Wall: 8}, &shard.Output{})
 	}
 }
 
 // The offsets of a topic that spans several blocks are returned in order, as one topic.
 func TestATopicMayHaveManyPartitions(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())
-	w.setImage(&shard.Out{}, w.created("a", 200)...)
-	w.setImage(&shard.Out{}, w.created("b", 1)...)
-	var out shard.Out
+	w.setImage(&shard.Output{}, w.created("a", 200)...)
+	w.setImage(&shard.Output{}, w.created("b", 1)...)
+	var out shard.Output
 	for i := range 201 {
 		k := offsetKey{"g", "a", int32(i * 77 % 200)} // every one, in no order
 		if i == 200 {
@@ -109,7 +109,7 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 	w.settle(&out)
 	fetch := kmsg.NewPtrOffsetFetchRequest()
 	fetch.Version, fetch.Group = 7, "g"
-	resp := w.handle(fetch, &shard.Out{}).(*kmsg.OffsetFetchResponse)
+	resp := w.handle(fetch, &shard.Output{}).(*kmsg.OffsetFetchResponse)
 	if len(resp.Topics) != 2 || len(resp.Topics[0].Partitions) != 200 || len(resp.Topics[1].Partitions) != 1 {
 		t.Fatalf("%+v", resp.Topics)
 	}
@@ -118,7 +118,7 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 			t.Errorf("%+v at %d", p, i)
 		}
 	}
-	out = shard.Out{}
+	out = shard.Output{}
 	w.shard.Offsets.TombstoneAll("g", &out)
 	w.settle(&out)
 	if len(out.Records) != 201 || len(w.log) != 0 || w.shard.Offsets.Has("g") {
@@ -130,7 +130,7 @@ func TestATopicMayHaveManyPartitions(t *testing.T) {
 // not be written.
 func TestOverlongGroupIDIsRejected(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())
-	w.setImage(&shard.Out{}, w.created("a", 1)...)
+	w.setImage(&shard.Output{}, w.created("a", 1)...)
 	for _, c := range []struct {
 		size int
 		want int16
@@ -138,7 +138,7 @@ func TestOverlongGroupIDIsRejected(t *testing.T) {
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.Version, req.Group = 9, strings.Repeat("g", c.size)
 		req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}}}
-		var out shard.Out
+		var out shard.Output
 		resp := w.handle(req, &out).(*kmsg.OffsetCommitResponse)
 		if got := resp.Topics[0].Partitions[0].ErrorCode; got != c.want || len(out.Records) > 0 != (c.want == 0) {
 			t.Errorf("%d bytes: code %d and %d records", c.size, got, len(out.Records))
@@ -150,29 +150,29 @@ func TestOverlongGroupIDIsRejected(t *testing.T) {
 // forgotten it. Its offsets are hidden, and deleted when they expire.
 func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())
-	w.setImage(&shard.Out{}, w.created("a", 1)...)
+	w.setImage(&shard.Output{}, w.created("a", 1)...)
 	w.groups["g"] = &fakeGroup{members: []string{"m"}, topics: []string{"a"}}
 	for i, id := range []metadata.TopicID{{99}, w.ids["a"]} {
 		c := committedOffset{topicID: id, commitTime: w.at().Wall, expireTime: record.NoTimestamp, leaderEpoch: record.NoEpoch, metadata: "x"}
-		var out shard.Out
+		var out shard.Output
 		out.Records = []shard.Record{{Key: encodeOffsetKey(offsetKey{"g", "a", 0}), Value: encodeOffset(&c)}}
 		w.settle(&out)
-		w.load(&shard.Out{})
+		w.load(&shard.Output{})
 		if storeOf(w.shard).OffsetStats().Committed != 1 {
 			t.Fatal("the offset was deleted, although its topic is not known to be deleted")
 		}
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.Version, req.Group = 7, "g"
 		req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}
-		resp := w.handle(req, &shard.Out{}).(*kmsg.OffsetFetchResponse)
+		resp := w.handle(req, &shard.Output{}).(*kmsg.OffsetFetchResponse)
 		if got, want := resp.Topics[0].Partitions[0].Offset, int64(i-1); got != want {
 			t.Errorf("offset %d, want %d", got, want)
 		}
 		req.Topics = nil
-		if got := len(w.handle(req, &shard.Out{}).(*kmsg.OffsetFetchResponse).Topics); got != i {
+		if got := len(w.handle(req, &shard.Output{}).(*kmsg.OffsetFetchResponse).Topics); got != i {
 			t.Errorf("%d topics among all, want %d", got, i)
 		}
-		w.pass(w.cfg.Retention+w.cfg.RetentionCheck, &shard.Out{})
+		w.pass(w.cfg.Retention+w.cfg.RetentionCheck, &shard.Output{})
 		if got := storeOf(w.shard).OffsetStats().Committed; got != i {
 			t.Errorf("%d offsets, want %d", got, i)
 		}
@@ -183,7 +183,7 @@ func TestOffsetsOfAForgottenTopicExpire(t *testing.T) {
 // runs.
 func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())
-	w.setImage(&shard.Out{}, w.created("a", 1)...)
+	w.setImage(&shard.Output{}, w.created("a", 1)...)
 	w.groups["g"] = &fakeGroup{}
 	c := committedOffset{topicID: w.ids["a"], commitTime: w.at().Wall, expireTime: record.NoTimestamp}
 	w.log = []shard.Record{{Key: encodeOffsetKey(offsetKey{"g", "a", 0}), Value: encodeOffset(&c)}}
@@ -192,12 +192,12 @@ func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 	w.now += w.cfg.Retention / 2
 	w.shard = w.replayed(w.log)
 	w.shard.Offsets.MarkEmpty("g", left)
-	w.shard.Start(w.at(), &shard.Out{})
-	w.pass(w.cfg.Retention/2-w.cfg.RetentionCheck, &shard.Out{})
+	w.shard.Start(w.at(), &shard.Output{})
+	w.pass(w.cfg.Retention/2-w.cfg.RetentionCheck, &shard.Output{})
 	if !w.shard.Offsets.Has("g") {
 		t.Error("expired early")
 	}
-	w.pass(2*w.cfg.RetentionCheck, &shard.Out{})
+	w.pass(2*w.cfg.RetentionCheck, &shard.Output{})
 	if w.shard.Offsets.Has("g") {
 		t.Error("not expired")
 	}
@@ -206,21 +206,21 @@ func TestRetentionStartsAtRecordedEmptyTime(t *testing.T) {
 // Every version of OffsetCommit and OffsetFetch gets a response of that version.
 func TestResponsesHaveRequestVersion(t *testing.T) {
 	w := newOffsetWorld(t, shard.DefaultConfig())
-	w.setImage(&shard.Out{}, w.created("a", 1)...)
+	w.setImage(&shard.Output{}, w.created("a", 1)...)
 	for v := int16(0); v <= 10; v++ {
 		commit := kmsg.NewPtrOffsetCommitRequest()
 		commit.Version, commit.Group = v, "g"
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Offset = int64(v)
 		commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "a", TopicID: w.ids["a"], Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
-		if got := w.handle(commit, &shard.Out{}).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode; got != 0 {
+		if got := w.handle(commit, &shard.Output{}).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode; got != 0 {
 			t.Errorf("commit of version %d: code %d", v, got)
 		}
 		fetch := kmsg.NewPtrOffsetFetchRequest()
 		fetch.Version, fetch.Group = v, "g"
 		fetch.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 		fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}
-		resp := w.handle(fetch, &shard.Out{}).(*kmsg.OffsetFetchResponse)
+		resp := w.handle(fetch, &shard.Output{}).(*kmsg.OffsetFetchResponse)
 		got := int64(-9)
 		if v < 8 {
 			got = resp.Topics[0].Partitions[0].Offset

@@ -89,7 +89,7 @@ func (m *pendingModel) deleteOffset() {
 }
 
 func (m *pendingModel) deleteGroup() {
-	var out shard.Out
+	var out shard.Output
 	m.shard.Offsets.TombstoneAll("g", &out)
 	for _, r := range out.Records {
 		m.must(m.shard.Replay(r))

@@ -45,16 +45,16 @@ type offsetTester interface {
 
 func newOffsetWorld(t offsetTester, cfg shard.Config) *offsetWorld {
 	w := &offsetWorld{t: t, cfg: cfg, ids: map[string]metadata.TopicID{}, groups: map[string]*fakeGroup{}}
-	w.load(&shard.Out{})
+	w.load(&shard.Output{})
 	return w
 }
 
-func (w *offsetWorld) at() shard.Moment {
-	return shard.Moment{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
+func (w *offsetWorld) at() shard.EventTime {
+	return shard.EventTime{Now: clock.Instant(w.now), Wall: record.Timestamp(1_000_000 + w.now.Milliseconds())}
 }
 
 // load replaces the shard with one loaded from the log, as after a failover.
-func (w *offsetWorld) load(out *shard.Out) {
+func (w *offsetWorld) load(out *shard.Output) {
 	w.shard = w.replayed(w.log)
 	w.shard.Start(w.at(), out)
 	w.settle(out)
@@ -73,7 +73,7 @@ func (w *offsetWorld) replayed(log []shard.Record) *shard.Shard {
 
 // settle replays and appends the new records, and compares the shard with one loaded from the
 // log, both compacted and not.
-func (w *offsetWorld) settle(out *shard.Out) {
+func (w *offsetWorld) settle(out *shard.Output) {
 	for _, r := range out.Records {
 		if err := w.shard.Replay(r); err != nil {
 			w.t.Fatalf("the shard does not know its own record: %v", err)
@@ -91,7 +91,7 @@ func (w *offsetWorld) settle(out *shard.Out) {
 	}
 }
 
-func (w *offsetWorld) setImage(out *shard.Out, records ...metadata.Record) {
+func (w *offsetWorld) setImage(out *shard.Output, records ...metadata.Record) {
 	w.t.Helper()
 	next, d, err := metadata.Apply(w.image, w.image.Offset()+1, records)
 	if err != nil {
@@ -122,7 +122,7 @@ func (w *offsetWorld) deleted(name string) metadata.Record {
 }
 
 // pass advances time.
-func (w *offsetWorld) pass(d time.Duration, out *shard.Out) {
+func (w *offsetWorld) pass(d time.Duration, out *shard.Output) {
 	until := w.now + d
 	for {
 		next := w.shard.NextWake()
@@ -131,18 +131,18 @@ func (w *offsetWorld) pass(d time.Duration, out *shard.Out) {
 			return
 		}
 		w.now = max(w.now, time.Duration(next))
-		var step shard.Out
+		var step shard.Output
 		w.shard.Wake(w.at(), &step)
 		w.settle(&step)
 		if again := w.shard.NextWake(); again <= clock.Instant(w.now) {
 			w.t.Fatalf("wants to be woken at %d, and it is %d", again, w.now)
 		}
-		out.Records, out.Lines = append(out.Records, step.Records...), append(out.Lines, step.Lines...)
+		out.Records, out.LogEntries = append(out.Records, step.Records...), append(out.LogEntries, step.LogEntries...)
 	}
 }
 
 // handle sends a request, and returns its response.
-func (w *offsetWorld) handle(req kmsg.Request, out *shard.Out) wire.Body {
+func (w *offsetWorld) handle(req kmsg.Request, out *shard.Output) wire.Body {
 	w.t.Helper()
 	w.shard.Handle(wire.Caller{Conn: 7, Seq: 9}, &wire.Request{Body: req}, w.at(), out)
 	if len(out.Replies) != 1 || out.Replies[0].Caller != (wire.Caller{Conn: 7, Seq: 9}) {
@@ -172,10 +172,10 @@ func (t fakeGroups) Lookup(id string) shard.Group {
 	return nil
 }
 
-func (fakeGroups) StartGroup(string, shard.Moment, *shard.Out) {}
-func (fakeGroups) Start(shard.Moment, *shard.Out)              {}
-func (fakeGroups) AddToHash(h shard.Hash) shard.Hash           { return h }
-func (fakeGroups) Shrink(*shard.Out)                           {}
+func (fakeGroups) StartGroup(string, shard.EventTime, *shard.Output) {}
+func (fakeGroups) Start(shard.EventTime, *shard.Output)              {}
+func (fakeGroups) AddToHash(h shard.Hash) shard.Hash                 { return h }
+func (fakeGroups) Shrink(*shard.Output)                              {}
 
 func (fakeGroups) OwnsKind(uint16) bool                        { return false }
 func (fakeGroups) Replay(shard.Record, record.Timestamp) error { return format.ErrUnknownRecord }
@@ -195,7 +195,7 @@ func (g *fakeGroup) Summary() shard.Summary {
 	return shard.Summary{TypeName: "fake", Members: len(g.members), Epoch: g.generation}
 }
 
-func (g *fakeGroup) Tombstone(*shard.Out)       {}
+func (g *fakeGroup) Tombstone(*shard.Output)    {}
 func (g *fakeGroup) HasMembers() bool           { return len(g.members) > 0 }
 func (g *fakeGroup) UsesConsumerProtocol() bool { return !g.silent }
 
@@ -208,11 +208,11 @@ func (g *fakeGroup) Subscribes(topic string) bool {
 	return false
 }
 
-func (g *fakeGroup) ValidateCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
+func (g *fakeGroup) ValidateCommit(req *kmsg.OffsetCommitRequest, _ shard.EventTime) error {
 	return g.validateMember(req.MemberID, req.Generation)
 }
 
-func (g *fakeGroup) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
+func (g *fakeGroup) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.EventTime) error {
 	return g.validateMember(req.MemberID, req.Generation)
 }
 
@@ -258,12 +258,12 @@ func TestOffsetStories(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.d = d
 			s.sb.Reset()
-			var out shard.Out
+			var out shard.Output
 			s.command(&out)
 			for _, r := range out.Records {
 				s.printRecord(r)
 			}
-			for _, l := range out.Lines {
+			for _, l := range out.LogEntries {
 				fmt.Fprintf(&s.sb, "%s: %s %v\n", l.Level, l.Text, l.Attrs)
 			}
 			return s.sb.String()
@@ -271,7 +271,7 @@ func TestOffsetStories(t *testing.T) {
 	})
 }
 
-func (s *offsetStory) command(out *shard.Out) {
+func (s *offsetStory) command(out *shard.Output) {
 	switch s.d.Cmd {
 	case "config": // config [batch=1000] [abandoned=2], which selects the default retention
 		if s.d.MaybeScanArgs(s.t.(*testing.T), "abandoned", &s.cfg.MaxAbandoned) {
@@ -330,7 +330,7 @@ func (s *offsetStory) partition(text string) (topic string, index int32) {
 	return topic, int32(i)
 }
 
-func (s *offsetStory) topics(out *shard.Out) {
+func (s *offsetStory) topics(out *shard.Output) {
 	var records []metadata.Record
 	for _, a := range s.d.CmdArgs {
 		for _, v := range a.Vals {
@@ -363,7 +363,7 @@ func (s *offsetStory) group() {
 	s.groups[s.d.CmdArgs[0].Key] = g
 }
 
-func (s *offsetStory) commit(out *shard.Out) {
+func (s *offsetStory) commit(out *shard.Output) {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version, req.Group = 9, s.d.CmdArgs[0].Key
 	version := 9
@@ -421,7 +421,7 @@ func offsetCode(c int16) string {
 	return fmt.Sprintf("%d %v", c, wire.ErrorOf(c))
 }
 
-func (s *offsetStory) fetch(out *shard.Out) {
+func (s *offsetStory) fetch(out *shard.Output) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	version := 9
 	s.d.MaybeScanArgs(s.t.(*testing.T), "version", &version)
@@ -483,7 +483,7 @@ func (s *offsetStory) printFetched(topic string, p kmsg.OffsetFetchResponseGroup
 	fmt.Fprintf(&s.sb, "  %s-%d: offset=%d epoch=%d metadata=%q %s\n", topic, p.Partition, p.Offset, p.LeaderEpoch, *p.Metadata, offsetCode(p.ErrorCode))
 }
 
-func (s *offsetStory) delete(out *shard.Out) {
+func (s *offsetStory) delete(out *shard.Output) {
 	req := kmsg.NewPtrOffsetDeleteRequest()
 	req.Group = s.d.CmdArgs[0].Key
 	for _, a := range s.d.CmdArgs[1:] {
@@ -503,7 +503,7 @@ func (s *offsetStory) delete(out *shard.Out) {
 	}
 }
 
-func (s *offsetStory) record(out *shard.Out) {
+func (s *offsetStory) record(out *shard.Output) {
 	topic, index := s.partition(s.d.CmdArgs[1].Key)
 	v := kmsg.NewOffsetCommitValue()
 	version := 3

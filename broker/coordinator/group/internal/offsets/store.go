@@ -28,9 +28,9 @@ func New(sh *shard.Shard) *Store {
 	return &Store{shard: sh, byGroup: map[string]*groupOffsets{}, pendingTxns: map[record.ProducerID][]offsetKey{}}
 }
 
-func (s *Store) Shrink(*shard.Out) { s.byGroup = component.ShrinkMap(s.byGroup, &s.peakGroups) }
+func (s *Store) Shrink(*shard.Output) { s.byGroup = component.ShrinkMap(s.byGroup, &s.peakGroups) }
 
-func (s *Store) ImageChanged(delta metadata.Delta, at shard.Moment, out *shard.Out) {
+func (s *Store) ImageChanged(delta metadata.Delta, at shard.EventTime, out *shard.Output) {
 	s.topicsDeleted(delta, at, out)
 	if len(delta.Renamed) > 0 {
 		s.startMoves(at, out)
@@ -265,7 +265,7 @@ func (o *groupOffsets) hasPendingOffset(topic string, index int32) bool {
 func (s *Store) Has(group string) bool { return s.byGroup[group] != nil }
 
 // TombstoneAll appends a tombstone for every committed or pending offset of a group.
-func (s *Store) TombstoneAll(group string, out *shard.Out) {
+func (s *Store) TombstoneAll(group string, out *shard.Output) {
 	o := s.byGroup[group]
 	if o == nil {
 		return

@@ -12,13 +12,13 @@ import (
 // straight from one name to another, so two topics can swap names.
 
 // startMoves moves the offsets of renamed topics, in slices. Meanwhile, the shard calls Move before it serves a group.
-func (s *Store) startMoves(at shard.Moment, out *shard.Out) {
+func (s *Store) startMoves(at shard.EventTime, out *shard.Output) {
 	if s.cleanup.moves.Request() {
 		out.AfterReplay(s.moveSlice, at)
 	}
 }
 
-func (s *Store) moveSlice(at shard.Moment, out *shard.Out) {
+func (s *Store) moveSlice(at shard.EventTime, out *shard.Output) {
 	var visited []string
 	s.shard.Sweep(&s.cleanup.moves, shard.Operation(s.moveSlice), at, out, func(id string) bool {
 		if o := s.byGroup[id]; o != nil {
@@ -33,22 +33,22 @@ func (s *Store) moveSlice(at shard.Moment, out *shard.Out) {
 		}
 		return true
 	})
-	out.AfterReplay(func(_ shard.Moment, out *shard.Out) { s.unpark(visited, out) }, at)
+	out.AfterReplay(func(_ shard.EventTime, out *shard.Output) { s.unpark(visited, out) }, at)
 }
 
 // Moving implements shard.Offsets.
 func (s *Store) Moving() bool { return s.cleanup.moves.Running() }
 
 // Move implements shard.Offsets.
-func (s *Store) Move(group string, then shard.Operation, at shard.Moment, out *shard.Out) {
+func (s *Store) Move(group string, then shard.Operation, at shard.EventTime, out *shard.Output) {
 	s.park(group, out)
-	out.AfterReplay(func(at shard.Moment, out *shard.Out) {
+	out.AfterReplay(func(at shard.EventTime, out *shard.Output) {
 		s.unpark([]string{group}, out)
 		out.AfterReplay(then, at)
 	}, at)
 }
 
-func (s *Store) park(group string, out *shard.Out) {
+func (s *Store) park(group string, out *shard.Output) {
 	if o := s.byGroup[group]; o != nil {
 		o.moveBlocked = false
 		s.moveOffsetsTo(s.parkingName, group, out)
@@ -56,7 +56,7 @@ func (s *Store) park(group string, out *shard.Out) {
 }
 
 // unpark must follow the replay of the records of park.
-func (s *Store) unpark(groups []string, out *shard.Out) {
+func (s *Store) unpark(groups []string, out *shard.Output) {
 	for _, group := range groups {
 		if s.Has(group) {
 			s.moveOffsetsTo(s.undeletedName, group, out)
@@ -93,7 +93,7 @@ func (s *Store) isParked(stored string, id metadata.TopicID) bool {
 
 // moveOffsetsTo moves each offset for which destination returns a name. The copy precedes the tombstone, so the next
 // coordinator can finish a move. A key with a pending commit is left alone, since either record would cancel that.
-func (s *Store) moveOffsetsTo(destination func(stored string, id metadata.TopicID) string, group string, out *shard.Out) {
+func (s *Store) moveOffsetsTo(destination func(stored string, id metadata.TopicID) string, group string, out *shard.Output) {
 	offsets := s.byGroup[group]
 	for _, block := range offsets.blocks {
 		var to string
@@ -126,9 +126,9 @@ func (s *Store) pendingOffsetEnded(k offsetKey, id metadata.TopicID) {
 		return
 	}
 	c.movesDue = append(c.movesDue, k.group)
-	s.shard.Timers.Add(0, shard.Operation(func(at shard.Moment, out *shard.Out) {
+	s.shard.Timers.Add(0, shard.Operation(func(at shard.EventTime, out *shard.Output) {
 		c.movesDue = c.movesDue[1:] // these timers fire in the order of the list
-		s.Move(k.group, func(shard.Moment, *shard.Out) {}, at, out)
+		s.Move(k.group, func(shard.EventTime, *shard.Output) {}, at, out)
 	}))
 }
 

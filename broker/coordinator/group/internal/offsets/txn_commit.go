@@ -23,7 +23,7 @@ func init() {
 
 // txnOffsetCommit writes offsets that stay pending until the transaction's marker. The caller has verified
 // that this partition of __consumer_offsets is part of the producer's open transaction.
-func (s *Store) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at shard.Moment, out *shard.Out) {
+func (s *Store) txnOffsetCommit(c wire.Caller, _ *wire.Request, req *kmsg.TxnOffsetCommitRequest, at shard.EventTime, out *shard.Output) {
 	commitReq := toOffsetCommit(req)
 	memberErr := s.validateTxnMember(commitReq, at)
 	result := &kmsg.OffsetCommitResponse{}
@@ -81,7 +81,7 @@ func toOffsetCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest 
 
 // validateTxnMember fences by generation or member epoch (KIP-447). Unlike a plain commit,
 // a transactional one need not name a member, even if the group has some.
-func (s *Store) validateTxnMember(req *kmsg.OffsetCommitRequest, at shard.Moment) error {
+func (s *Store) validateTxnMember(req *kmsg.OffsetCommitRequest, at shard.EventTime) error {
 	if req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil {
 		return nil
 	}

@@ -17,7 +17,7 @@ type Group interface {
 	// Identify describes a member. It returns false if the shard does not have the group, or the group the member.
 	Identify(id string) (member shard.Identity, epoch int32, ok bool)
 	// Expire removes members, sorted by id, with three tombstones each. cause is for the rebalance history.
-	Expire(ids []string, cause wire.Rebalance, at shard.Moment, out *shard.Out)
+	Expire(ids []string, cause wire.Rebalance, at shard.EventTime, out *shard.Output)
 }
 
 // Table holds the sessions of one group. D is the protocol's other transient state of a member.
@@ -65,16 +65,18 @@ func (t *Table[D]) Open(id string) *Session[D] {
 }
 
 // Renew restarts the session timeout.
-func (s *Session[D]) Renew(timeout time.Duration, at shard.Moment) {
+func (s *Session[D]) Renew(timeout time.Duration, at shard.EventTime) {
 	s.expiresAt = s.table.base.Shard.MemberDeadline(timeout, at)
 	s.Schedule(at)
 }
 
 // Schedule makes the session's timer fire by its earliest deadline.
-func (s *Session[D]) Schedule(at shard.Moment) { s.alarm.Set(s.table.base.Shard, s, s.deadline(), at) }
+func (s *Session[D]) Schedule(at shard.EventTime) {
+	s.alarm.Set(s.table.base.Shard, s, s.deadline(), at)
+}
 
 // WillExpire reports whether the session has a timeout, and a timer for its earliest deadline.
-func (s *Session[D]) WillExpire(at shard.Moment) bool {
+func (s *Session[D]) WillExpire(at shard.EventTime) bool {
 	return s.expiresAt != clock.Never && s.alarm.Covers(max(s.deadline(), at.Now)+1)
 }
 
@@ -94,7 +96,7 @@ func (s *Session[D]) IsOldConn(c wire.Caller) bool { return s != nil && c.Conn <
 func (s *Session[D]) IsSameConn(c wire.Caller) bool { return s != nil && c.Conn == s.newestConn }
 
 // Fire expires the group's overdue members if one of the session's deadlines has passed.
-func (s *Session[D]) Fire(at shard.Moment, out *shard.Out) {
+func (s *Session[D]) Fire(at shard.EventTime, out *shard.Output) {
 	t := s.table
 	if t.ByMember[s.member] != s || !s.alarm.Take(at) {
 		return
@@ -110,7 +112,7 @@ func (s *Session[D]) Fire(at shard.Moment, out *shard.Out) {
 }
 
 // overdue returns the sorted ids of the members with a deadline that has passed.
-func (t *Table[D]) overdue(at shard.Moment) (ids []string) {
+func (t *Table[D]) overdue(at shard.EventTime) (ids []string) {
 	for id, s := range t.ByMember { //pawl:unordered sorted below
 		if _, _, ok := t.group.Identify(id); ok && at.Now >= s.deadline() {
 			ids = append(ids, id)
@@ -122,7 +124,7 @@ func (t *Table[D]) overdue(at shard.Moment) (ids []string) {
 
 // expire removes overdue members until out has half a batch, or too many records, and leaves the rest to the next
 // Wake. The byte limit does not apply to the first records, so that expiry always makes progress.
-func (t *Table[D]) expire(at shard.Moment, out *shard.Out) {
+func (t *Table[D]) expire(at shard.EventTime, out *shard.Output) {
 	const tombstonesPerMember, keyOverhead = 3, 6
 	size := shard.BatchBytes(out.Records)
 	var expired []string
@@ -152,7 +154,7 @@ func (t *Table[D]) expire(at shard.Moment, out *shard.Out) {
 	}
 }
 
-func (s *Session[D]) reason(at shard.Moment) string {
+func (s *Session[D]) reason(at shard.EventTime) string {
 	switch {
 	case at.Now >= s.expiresAt:
 		return "member session expired"

@@ -22,7 +22,7 @@ func (*fakeGroup) Identify(id string) (shard.Identity, int32, bool) {
 	return shard.Identity{Member: id}, 1, true
 }
 
-func (g *fakeGroup) Expire(ids []string, _ wire.Rebalance, _ shard.Moment, out *shard.Out) {
+func (g *fakeGroup) Expire(ids []string, _ wire.Rebalance, _ shard.EventTime, out *shard.Output) {
 	g.expired = append(g.expired, ids...)
 	for _, id := range slices.Repeat(ids, 3) {
 		g.Write(format.ShareMember, id, nil, out)
@@ -37,13 +37,13 @@ func TestExpiryIsBoundedAndRemovesEachOverdueMemberOnce(t *testing.T) {
 		var ids []string
 		for i := range 400 {
 			ids = append(ids, fmt.Sprintf("%03d", i))
-			table.Open(ids[i]).Renew(time.Second, shard.Moment{})
+			table.Open(ids[i]).Renew(time.Second, shard.EventTime{})
 		}
-		table.Open(ids[0]).Renew(time.Hour, shard.Moment{})
+		table.Open(ids[0]).Renew(time.Hour, shard.EventTime{})
 		delete(table.ByMember, ids[1])
 		for s.NextWake() < clock.Instant(time.Hour) {
-			var out shard.Out
-			s.Wake(shard.Moment{Now: s.NextWake()}, &out)
+			var out shard.Output
+			s.Wake(shard.EventTime{Now: s.NextWake()}, &out)
 			n, size := len(out.Records), shard.BatchBytes(out.Records)
 			if n > shard.MaxExpiryRecords+3 || n > 3 && size > maxBytes/2 {
 				t.Fatalf("limit %d: one Wake wrote %d records of %d bytes", maxBytes, n, size)

@@ -18,17 +18,17 @@ type Base struct {
 }
 
 // Write appends a record of the group. name is empty for a key without one, and a nil value is a tombstone.
-func (g *Base) Write(kind uint16, name string, value []byte, out *Out) {
+func (g *Base) Write(kind uint16, name string, value []byte, out *Output) {
 	out.Records = append(out.Records, NewRecord(kind, g.ID, name, value))
 }
 
 // Log adds a log line about the group.
-func (g *Base) Log(out *Out, level slog.Level, text string, attrs ...slog.Attr) {
-	out.Lines = append(out.Lines, Line{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.ID)}, attrs...)})
+func (g *Base) Log(out *Output, level slog.Level, text string, attrs ...slog.Attr) {
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: level, Text: text, Attrs: append([]slog.Attr{slog.String("group", g.ID)}, attrs...)})
 }
 
 // CheckBatchSize logs and returns an error if the records in out, which must be atomic, exceed one batch.
-func (g *Base) CheckBatchSize(out *Out) error {
+func (g *Base) CheckBatchSize(out *Output) error {
 	if g.Shard.FitsBatch(out.Records) {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (g *Base) CheckBatchSize(out *Out) error {
 const maxRebalanceHistory = 5
 
 // AddRebalance adds the end of a generation or epoch to the history, and drops the oldest entry if that is full.
-func (g *Base) AddRebalance(cause wire.Rebalance, epoch int32, at Moment) {
+func (g *Base) AddRebalance(cause wire.Rebalance, epoch int32, at EventTime) {
 	cause.At, cause.Generation = int64(at.Time()), epoch
 	if len(g.Rebalances) == maxRebalanceHistory {
 		g.Rebalances = slices.Delete(g.Rebalances, 0, 1)

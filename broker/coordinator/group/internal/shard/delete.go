@@ -36,7 +36,7 @@ func uniqueIDs(ids []string) (unique []string) {
 }
 
 // deleteGroups handles DeleteGroups. Each group succeeds or fails on its own.
-func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at Moment, out *Out) {
+func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGroupsRequest, at EventTime, out *Output) {
 	// The runtime passes one group at a time, though its id may be repeated.
 	ids := uniqueIDs(body.Groups)
 	if len(ids) == 1 {
@@ -57,7 +57,7 @@ func (s *Shard) deleteGroups(c wire.Caller, _ *wire.Request, body *kmsg.DeleteGr
 }
 
 // deleteGroup appends the tombstones of an empty group and its offsets.
-func (s *Shard) deleteGroup(id string, out *Out) error {
+func (s *Shard) deleteGroup(id string, out *Output) error {
 	g := s.LookupOrSimple(id)
 	switch {
 	case g == SimpleGroup{Exists: false}:
@@ -67,17 +67,17 @@ func (s *Shard) deleteGroup(id string, out *Out) error {
 	}
 	g.Tombstone(out)
 	s.Offsets.TombstoneAll(id, out)
-	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "group deleted", Attrs: []slog.Attr{slog.String("group", id)}})
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "group deleted", Attrs: []slog.Attr{slog.String("group", id)}})
 	return nil
 }
 
 // DeferredDeleter is a group with state outside the shard, which responds to DeleteGroups itself.
 type DeferredDeleter interface {
-	Delete(c wire.Caller, body *kmsg.DeleteGroupsRequest, at Moment, out *Out)
+	Delete(c wire.Caller, body *kmsg.DeleteGroupsRequest, at EventTime, out *Output)
 }
 
 // ExpireEmptyGroups starts the periodic deletion of p's groups that have neither members nor offsets.
-func (s *Shard) ExpireEmptyGroups(p Protocol, at Moment) {
+func (s *Shard) ExpireEmptyGroups(p Protocol, at EventTime) {
 	s.Timers.Add(at.Now.Add(max(s.Config.RetentionCheck, time.Second)), &emptyGroupCheck{shard: s, protocol: p})
 }
 
@@ -87,7 +87,7 @@ type emptyGroupCheck struct {
 	sweep    component.Sweep
 }
 
-func (check *emptyGroupCheck) Fire(at Moment, out *Out) {
+func (check *emptyGroupCheck) Fire(at EventTime, out *Output) {
 	s, p := check.shard, check.protocol
 	if s.PostponeIfClockUnverified(check, at) {
 		return

@@ -36,13 +36,13 @@ type Group interface {
 	// or name some that do not exist.
 	Assigned(visit func(topic string, index int32, member Identity))
 	// ValidateCommit checks the member that an OffsetCommit names, if any.
-	ValidateCommit(req *kmsg.OffsetCommitRequest, at Moment) error
+	ValidateCommit(req *kmsg.OffsetCommitRequest, at EventTime) error
 	// ValidateTxnCommit checks the member that a TxnOffsetCommit names.
-	ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error
+	ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at EventTime) error
 	// ValidateFetch checks the member that an OffsetFetch names, if any.
 	ValidateFetch(memberID *string, epoch int32) error
 	// Tombstone appends a tombstone for every key of the group, except those of its offsets.
-	Tombstone(out *Out)
+	Tombstone(out *Output)
 }
 
 // Summary holds the attributes that groups of all types have.
@@ -64,7 +64,7 @@ func (SimpleGroup) Summary() Summary {
 	return Summary{TypeName: TypeClassic, State: StateEmpty}
 }
 
-func (SimpleGroup) Tombstone(*Out)                         {}
+func (SimpleGroup) Tombstone(*Output)                      {}
 func (SimpleGroup) Assigned(func(string, int32, Identity)) {}
 func (SimpleGroup) HasMembers() bool                       { return false }
 func (SimpleGroup) UsesConsumerProtocol() bool             { return false }
@@ -73,7 +73,7 @@ func (SimpleGroup) ValidateFetch(*string, int32) error     { return nil }
 
 // ValidateCommit accepts only commits without a generation. From version 9 a member is told
 // that its group is gone; earlier versions make it rejoin.
-func (g SimpleGroup) ValidateCommit(req *kmsg.OffsetCommitRequest, _ Moment) error {
+func (g SimpleGroup) ValidateCommit(req *kmsg.OffsetCommitRequest, _ EventTime) error {
 	switch {
 	case req.Generation < 0:
 		return nil
@@ -85,6 +85,6 @@ func (g SimpleGroup) ValidateCommit(req *kmsg.OffsetCommitRequest, _ Moment) err
 	return wire.ErrIllegalGeneration
 }
 
-func (g SimpleGroup) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at Moment) error {
+func (g SimpleGroup) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at EventTime) error {
 	return g.ValidateCommit(req, at)
 }

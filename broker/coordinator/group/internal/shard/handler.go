@@ -15,7 +15,7 @@ import (
 // handler is the implementation of one API of the group coordinator.
 type handler struct {
 	route coordination.Route
-	serve func(*Shard, wire.Caller, *wire.Request, Moment, *Out)
+	serve func(*Shard, wire.Caller, *wire.Request, EventTime, *Output)
 }
 
 // handlers is filled by the file of each API.
@@ -23,11 +23,11 @@ var handlers api.Registry[handler]
 
 // Register adds an API: serve is a method of a shard or of one of its parts, and route says how to find that shard.
 func Register[P any, Req kmsg.Request, Resp kmsg.Response](
-	serve func(P, wire.Caller, *wire.Request, Req, Moment, *Out), route coordination.Routing[Req, Resp],
+	serve func(P, wire.Caller, *wire.Request, Req, EventTime, *Output), route coordination.Routing[Req, Resp],
 ) {
 	h := handler{
 		route: &route,
-		serve: func(s *Shard, c wire.Caller, r *wire.Request, at Moment, out *Out) {
+		serve: func(s *Shard, c wire.Caller, r *wire.Request, at EventTime, out *Output) {
 			req := r.Body.(Req)
 			if route.Key == nil || !s.Offsets.Moving() {
 				serve(PartOf[P](s), c, r, req, at, out)
@@ -35,7 +35,7 @@ func Register[P any, Req kmsg.Request, Resp kmsg.Response](
 			}
 			// The request must not find the group's offsets under the former name of a topic.
 			group, _ := route.Key(req)
-			s.Offsets.Move(group, func(at Moment, out *Out) { serve(PartOf[P](s), c, r, req, at, out) }, at, out)
+			s.Offsets.Move(group, func(at EventTime, out *Output) { serve(PartOf[P](s), c, r, req, at, out) }, at, out)
 		},
 	}
 	//pawl:allow global only init functions register handlers
@@ -49,7 +49,7 @@ func handlerOf(req kmsg.Request) handler {
 }
 
 // Handle serves a request for groups of this shard.
-func (s *Shard) Handle(c wire.Caller, r *wire.Request, at Moment, out *Out) {
+func (s *Shard) Handle(c wire.Caller, r *wire.Request, at EventTime, out *Output) {
 	handlerOf(r.Body).serve(s, c, r, at, out)
 }
 

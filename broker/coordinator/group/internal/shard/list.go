@@ -24,14 +24,14 @@ func init() {
 }
 
 // listShard handles a ListGroups request that names this shard in a tagged field, as those of pawl backup do.
-func (s *Shard) listShard(c wire.Caller, _ *wire.Request, req *kmsg.ListGroupsRequest, _ Moment, out *Out) {
+func (s *Shard) listShard(c wire.Caller, _ *wire.Request, req *kmsg.ListGroupsRequest, _ EventTime, out *Output) {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	s.List(req.StatesFilter, req.TypesFilter, resp)
 	out.Reply(c, resp)
 }
 
 // listGroups handles ListGroups, for all shards of this node.
-func listGroups(req *kmsg.ListGroupsRequest, _ Moment) (*listResponse, coordination.Lister[*listResponse]) {
+func listGroups(req *kmsg.ListGroupsRequest, _ EventTime) (*listResponse, coordination.Lister[*listResponse]) {
 	filter := newListFilter(req.StatesFilter, req.TypesFilter)
 	return req.ResponseKind().(*listResponse), func(s coordination.Shard, sweep *component.Sweep, budget *component.Budget, part *listResponse) bool {
 		return Of(s).listSlice(filter, sweep, budget, part)

@@ -16,7 +16,7 @@ type AssignmentPace struct {
 }
 
 // Assigned notes that the group has computed a target assignment.
-func (p *AssignmentPace) Assigned(at Moment) { *p = AssignmentPace{last: at.Now, assigned: true} }
+func (p *AssignmentPace) Assigned(at EventTime) { *p = AssignmentPace{last: at.Now, assigned: true} }
 
 // Due returns the earliest time of g's next assignment. setting is the name of its interval.
 func (p *AssignmentPace) Due(g *Base, setting string) clock.Instant {

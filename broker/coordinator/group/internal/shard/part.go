@@ -15,13 +15,13 @@ type Part interface {
 	// around it. A group or member exists while any of its keys has a value. timestamp is 0 if unknown.
 	Replay(r Record, timestamp record.Timestamp) error
 	// StartGroup repairs a group and starts its sessions, once the log has been replayed. The part may lack the id.
-	StartGroup(id string, at Moment, out *Out)
+	StartGroup(id string, at EventTime, out *Output)
 	// Start starts the periodic timers, after all calls of StartGroup.
-	Start(at Moment, out *Out)
+	Start(at EventTime, out *Output)
 	// AddToHash adds the durable state to h.
 	AddToHash(h Hash) Hash
 	// Shrink releases what is no longer used. It follows each complete check for expired offsets.
-	Shrink(out *Out)
+	Shrink(out *Output)
 }
 
 // Protocol holds the groups of one type.
@@ -36,7 +36,7 @@ type Protocol interface {
 // TopicWatcher is a Protocol whose groups act on a change of Shard.TopicsVersion without waiting for a request.
 type TopicWatcher interface {
 	// TopicsChanged is called for every id of the shard, in slices.
-	TopicsChanged(id string, at Moment, out *Out)
+	TopicsChanged(id string, at EventTime, out *Output)
 }
 
 // Offsets holds the committed and pending offsets of all groups. Package offsets implements it.
@@ -44,14 +44,14 @@ type Offsets interface {
 	Part
 	ReplayTransactional(producerID record.ProducerID, control bool, r Record) error
 	// ImageChanged is called after delta has changed the shard's image.
-	ImageChanged(delta metadata.Delta, at Moment, out *Out)
+	ImageChanged(delta metadata.Delta, at EventTime, out *Output)
 	// Moving reports whether some offsets may be stored under the former name of their topic. Move corrects those of one
 	// group, and then runs an operation.
 	Moving() bool
-	Move(group string, then Operation, at Moment, out *Out)
+	Move(group string, then Operation, at EventTime, out *Output)
 	Has(group string) bool
-	MarkEmpty(group string, at Moment)
-	TombstoneAll(group string, out *Out)
+	MarkEmpty(group string, at EventTime)
+	TombstoneAll(group string, out *Output)
 }
 
 // PartOf returns the part of s that has type P, or s itself.
@@ -103,4 +103,4 @@ func (t *Table[G]) Sorted(yield func(string, G) bool) {
 	}
 }
 
-func (t *Table[G]) Shrink(*Out) { t.ByID = component.ShrinkMap(t.ByID, &t.peak) }
+func (t *Table[G]) Shrink(*Output) { t.ByID = component.ShrinkMap(t.ByID, &t.peak) }

@@ -29,7 +29,7 @@ func (r *Runtime) shard() *Shard { return r.Shard }
 // Runtime adapts a Shard to coordination.Shard.
 type Runtime struct {
 	Shard *Shard
-	out   Out // empty between operations
+	out   Output // empty between operations
 }
 
 func (r *Runtime) Replay(e coordination.Entry) error {
@@ -44,7 +44,7 @@ func (r *Runtime) Replay(e coordination.Entry) error {
 	return r.Shard.Replay(Record(e.Record))
 }
 
-func (r *Runtime) Start(image metadata.Image, at coordination.Moment, effects *coordination.Effects) {
+func (r *Runtime) Start(image metadata.Image, at coordination.EventTime, effects *coordination.Effects) {
 	if r.Shard.IDs.Len() > 0 { // a coordinator confirms only the members that are in the log
 		r.Shard.formerLeaseEnd = at.Now.Add(leaseGrace)
 	}
@@ -55,19 +55,19 @@ func (r *Runtime) Start(image metadata.Image, at coordination.Moment, effects *c
 
 func (r *Runtime) Starting() bool { return r.Shard.Starting() }
 
-func (r *Runtime) Handle(c wire.Caller, req *wire.Request, at coordination.Moment, effects *coordination.Effects) {
+func (r *Runtime) Handle(c wire.Caller, req *wire.Request, at coordination.EventTime, effects *coordination.Effects) {
 	r.Shard.Handle(c, req, at, &r.out)
 	r.flush(effects)
 }
 
-func (r *Runtime) SetImage(image metadata.Image, d metadata.Delta, at coordination.Moment, effects *coordination.Effects) {
+func (r *Runtime) SetImage(image metadata.Image, d metadata.Delta, at coordination.EventTime, effects *coordination.Effects) {
 	r.Shard.SetImage(image, d, at, &r.out)
 	r.flush(effects)
 }
 
 func (r *Runtime) NextWake() clock.Instant { return r.Shard.NextWake() }
 
-func (r *Runtime) Wake(at coordination.Moment, effects *coordination.Effects) {
+func (r *Runtime) Wake(at coordination.EventTime, effects *coordination.Effects) {
 	r.Shard.Wake(at, &r.out)
 	r.flush(effects)
 }
@@ -80,11 +80,11 @@ func (r *Runtime) flush(effects *coordination.Effects) {
 	}
 	if ops := r.adapt(r.out.onCommit); len(ops) > 0 {
 		last := &effects.Writes[len(effects.Writes)-1]
-		last.Committed = func(_ coordination.Moment, effects *coordination.Effects) { effects.FollowUps = ops }
+		last.Committed = func(_ coordination.EventTime, effects *coordination.Effects) { effects.FollowUps = ops }
 	}
 	effects.FollowUps = r.adapt(r.out.FollowUps())
 	for _, c := range r.out.Calls() {
-		done := func(resp kmsg.Response, err error, at coordination.Moment, effects *coordination.Effects) {
+		done := func(resp kmsg.Response, err error, at coordination.EventTime, effects *coordination.Effects) {
 			c.Done(resp, err, at, &r.out)
 			r.flush(effects)
 		}
@@ -94,15 +94,15 @@ func (r *Runtime) flush(effects *coordination.Effects) {
 		txn := &coordination.Txn{ProducerID: b.ProducerID, ProducerEpoch: b.ProducerEpoch}
 		effects.Writes = append(effects.Writes, coordination.Write{Records: runtimeRecords(b.Records), Txn: txn})
 	}
-	effects.Lines = append(effects.Lines, r.out.Lines...)
+	effects.LogEntries = append(effects.LogEntries, r.out.LogEntries...)
 	effects.Replies = r.out.Replies
-	r.out = Out{}
+	r.out = Output{}
 }
 
 // adapt converts operations of the shard to those of the runtime.
 func (r *Runtime) adapt(ops []Operation) (adapted []coordination.Operation) {
 	for _, op := range ops {
-		adapted = append(adapted, func(at coordination.Moment, effects *coordination.Effects) {
+		adapted = append(adapted, func(at coordination.EventTime, effects *coordination.Effects) {
 			op(at, &r.out)
 			r.flush(effects)
 		})

@@ -17,8 +17,8 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Moment is the time of an event.
-type Moment = component.Moment
+// EventTime is the time of an event.
+type EventTime = component.EventTime
 
 // Shard holds the groups and committed offsets of one partition of __consumer_offsets.
 type Shard struct {
@@ -110,7 +110,7 @@ func (s *Shard) ReplayAt(r Record, timestamp record.Timestamp) error {
 }
 
 // SetImage reports a change of the cluster's metadata.
-func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at Moment, out *Out) {
+func (s *Shard) SetImage(image metadata.Image, delta metadata.Delta, at EventTime, out *Output) {
 	oldImage := s.Image
 	s.Image = image
 	if !s.Loaded || len(delta.BrokerConfigs) > 0 {
@@ -181,7 +181,7 @@ func (s *Shard) NewUUID() string {
 
 // Shrink reallocates the group maps and the timer heap, which otherwise keep their peak
 // capacity. It runs after an expiry check, and leaves alone what is large and in use.
-func (s *Shard) Shrink(out *Out) {
+func (s *Shard) Shrink(out *Output) {
 	for p := range s.parts {
 		p.Shrink(out)
 	}

@@ -11,7 +11,7 @@ const ItemsPerRecord = 2
 
 // Sweep runs the next slice of a pass over the shard's ids, like component.Sweep.Advance, and charges the budget for the
 // records of visit. While the sweep is running, it schedules resume for the next slice.
-func (s *Shard) Sweep(sweep *component.Sweep, resume Timer, at Moment, out *Out, visit func(id string) (finished bool)) (ended bool) {
+func (s *Shard) Sweep(sweep *component.Sweep, resume Timer, at EventTime, out *Output, visit func(id string) (finished bool)) (ended bool) {
 	ended = sweep.Advance(&s.IDs, at.Budget, func(id string) bool {
 		before := len(out.Records)
 		finished := visit(id)
@@ -25,7 +25,7 @@ func (s *Shard) Sweep(sweep *component.Sweep, resume Timer, at Moment, out *Out,
 }
 
 // Start ends the loading of the log. With a limited budget, the shard may take no request until Starting is false.
-func (s *Shard) Start(at Moment, out *Out) {
+func (s *Shard) Start(at EventTime, out *Output) {
 	s.Loaded = true
 	startSlice{s}.Fire(at, out)
 }
@@ -35,7 +35,7 @@ func (s *Shard) Starting() bool { return s.start.Running() }
 
 type startSlice struct{ shard *Shard }
 
-func (t startSlice) Fire(at Moment, out *Out) {
+func (t startSlice) Fire(at EventTime, out *Output) {
 	s := t.shard
 	ended := s.Sweep(&s.start, t, at, out, func(id string) bool {
 		for p := range s.parts {
@@ -53,7 +53,7 @@ func (t startSlice) Fire(at Moment, out *Out) {
 // topicsSlice tells each TopicWatcher that topics have changed.
 type topicsSlice struct{ shard *Shard }
 
-func (t topicsSlice) Fire(at Moment, out *Out) {
+func (t topicsSlice) Fire(at EventTime, out *Output) {
 	s := t.shard
 	s.Sweep(&s.topicsChange, t, at, out, func(id string) bool {
 		for _, p := range s.Protocols {

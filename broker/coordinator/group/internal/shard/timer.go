@@ -9,7 +9,7 @@ import (
 // Timer is an entry of the shard's timer heap. Timers are never cancelled, so fire must check
 // that its timer still applies.
 type Timer interface {
-	Fire(at Moment, out *Out)
+	Fire(at EventTime, out *Output)
 }
 
 // NextWake returns when Wake is due, or clock.Never.
@@ -17,7 +17,7 @@ func (s *Shard) NextWake() clock.Instant { return s.Timers.Next() }
 
 // Wake runs the timers that are due. It stops once their records fill half a batch or the budget is spent, and leaves
 // the remaining timers to the next call.
-func (s *Shard) Wake(at Moment, out *Out) {
+func (s *Shard) Wake(at EventTime, out *Output) {
 	size := 0 // the bytes of out.Records[:counted]
 	counted := 0
 	for more := true; more && size <= s.Config.MaxRecordBytes/2; {
@@ -38,7 +38,7 @@ const leaseGrace = 550 * time.Millisecond
 
 // MemberDeadline returns the end of a timeout that removes a member. Just after a load, the previous coordinator may
 // still confirm the member's assignment, so the timeout starts no earlier than the end of that coordinator's lease.
-func (s *Shard) MemberDeadline(timeout time.Duration, at Moment) clock.Instant {
+func (s *Shard) MemberDeadline(timeout time.Duration, at EventTime) clock.Instant {
 	return max(at.Now, s.formerLeaseEnd).Add(timeout)
 }
 
@@ -47,7 +47,7 @@ const unverifiedClockRetryDelay = time.Second
 
 // PostponeIfClockUnverified reschedules an expiry check if the wall time is unverified, and reports
 // whether it did.
-func (s *Shard) PostponeIfClockUnverified(check Timer, at Moment) bool {
+func (s *Shard) PostponeIfClockUnverified(check Timer, at EventTime) bool {
 	if at.WallUnverified {
 		s.Timers.Add(at.Now.Add(unverifiedClockRetryDelay), check)
 	}
@@ -72,7 +72,7 @@ type Alarm struct {
 func (a *Alarm) Covers(deadline clock.Instant) bool { return a.set && a.at <= deadline }
 
 // Set makes t fire by deadline, unless that is Never.
-func (a *Alarm) Set(s *Shard, t Timer, deadline clock.Instant, at Moment) {
+func (a *Alarm) Set(s *Shard, t Timer, deadline clock.Instant, at EventTime) {
 	if deadline != clock.Never && !a.Covers(deadline) {
 		*a = Alarm{at: min(deadline, at.Now.Add(maxTimerDelay)), set: true}
 		s.Timers.Add(a.at, t)
@@ -80,7 +80,7 @@ func (a *Alarm) Set(s *Shard, t Timer, deadline clock.Instant, at Moment) {
 }
 
 // Take reports whether the current timer is due, and if so unsets the alarm. A superseded timer gets false.
-func (a *Alarm) Take(at Moment) bool {
+func (a *Alarm) Take(at EventTime) bool {
 	due := a.Covers(at.Now)
 	if due {
 		a.set = false

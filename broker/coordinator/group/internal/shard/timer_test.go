@@ -5,7 +5,7 @@ import "testing"
 // recordTimer is a timer that produces one record.
 type recordTimer struct{}
 
-func (recordTimer) Fire(_ Moment, out *Out) {
+func (recordTimer) Fire(_ EventTime, out *Output) {
 	out.Records = append(out.Records, Record{Key: make([]byte, 300)})
 }
 
@@ -19,8 +19,8 @@ func TestWakeFitsOneBatch(t *testing.T) {
 	}
 	records := 0
 	for s.NextWake() <= 5 {
-		var out Out
-		s.Wake(Moment{Now: 5}, &out)
+		var out Output
+		s.Wake(EventTime{Now: 5}, &out)
 		if size := BatchBytes(out.Records); size > cfg.MaxRecordBytes || size == 0 {
 			t.Fatalf("%d bytes are decided at once, want 1 to %d", size, cfg.MaxRecordBytes)
 		}

@@ -41,15 +41,15 @@ func PartlyCompacted(seed uint64, log []shard.Record) []shard.Record {
 // compares whole shards, including indexes, sessions and timers, and the output of Start.
 func CheckCompaction(t Fataler, seed uint64, build Builder, cfg shard.Config, image metadata.Image, log []shard.Record) {
 	cfg.AssignmentInterval = nil // functions are never equal
-	load := func(log []shard.Record) (*shard.Shard, shard.Out) {
+	load := func(log []shard.Record) (*shard.Shard, shard.Output) {
 		s := build(cfg, nil, image)
 		for _, r := range log {
 			if err := s.ReplayAt(r, record.Timestamp(shard.HashBytes(r.Value)%1000)); err != nil {
 				t.Fatalf("replay of key %q: %v", r.Key, err)
 			}
 		}
-		var out shard.Out
-		s.Start(shard.Moment{Wall: 1}, &out)
+		var out shard.Output
+		s.Start(shard.EventTime{Wall: 1}, &out)
 		return s, out
 	}
 	want, wantOut := load(log)
@@ -70,7 +70,7 @@ func CheckEmpty(t Fataler, build Builder, s *shard.Shard, log []shard.Record) {
 		t.Fatalf("%d keys have no tombstone, such as %q", len(live), live[0].Key)
 	}
 	idle := build(s.Config, nil, s.Image)
-	idle.Start(shard.Moment{}, &shard.Out{})
+	idle.Start(shard.EventTime{}, &shard.Output{})
 	if len(s.GroupIDs()) > 0 || s.Timers.Len() != idle.Timers.Len() {
 		t.Fatalf("shard retains groups %q and %d timers", s.GroupIDs(), s.Timers.Len())
 	}

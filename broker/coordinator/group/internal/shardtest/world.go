@@ -44,12 +44,12 @@ type Builder func(shard.Config, *rand.Rand, metadata.Image) *shard.Shard
 // NewWorld returns a world with a loaded, empty shard.
 func NewWorld(t Fataler, cfg shard.Config, build Builder) *World {
 	w := &World{T: t, Config: cfg, Rand: rand.New(rand.NewPCG(1, 2)), build: build}
-	w.Load(&shard.Out{})
+	w.Load(&shard.Output{})
 	return w
 }
 
-func (w *World) At() shard.Moment {
-	return shard.Moment{Now: clock.Instant(w.Now), Wall: record.Timestamp(1_000_000 + (w.Now + w.Skew).Milliseconds()), WallUnverified: w.Skew != 0}
+func (w *World) At() shard.EventTime {
+	return shard.EventTime{Now: clock.Instant(w.Now), Wall: record.Timestamp(1_000_000 + (w.Now + w.Skew).Milliseconds()), WallUnverified: w.Skew != 0}
 }
 
 func (w *World) Replayed() *shard.Shard {
@@ -62,14 +62,14 @@ func (w *World) Replayed() *shard.Shard {
 	return s
 }
 
-func (w *World) Load(out *shard.Out) {
+func (w *World) Load(out *shard.Output) {
 	w.Shard = w.Replayed()
 	w.Shard.Start(w.At(), out)
 	w.Settle(out)
 }
 
 // Settle replays the new records, as the runtime does, and checks the invariants.
-func (w *World) Settle(out *shard.Out) {
+func (w *World) Settle(out *shard.Output) {
 	w.T.Helper()
 	for _, r := range out.Records {
 		if err := w.Shard.Replay(r); err != nil {
@@ -90,13 +90,13 @@ func (w *World) Settle(out *shard.Out) {
 		w.Check()
 	}
 	for _, op := range out.FollowUps() {
-		var next shard.Out
+		var next shard.Output
 		op(w.At(), &next)
 		w.Settle(&next)
 	}
 }
 
-func (w *World) Ask(req kmsg.Request, out *shard.Out) kmsg.Response {
+func (w *World) Ask(req kmsg.Request, out *shard.Output) kmsg.Response {
 	w.T.Helper()
 	w.Asked++
 	n := len(out.Replies)
@@ -107,7 +107,7 @@ func (w *World) Ask(req kmsg.Request, out *shard.Out) kmsg.Response {
 	return out.Replies[len(out.Replies)-1].Response.Body.(kmsg.Response)
 }
 
-func (w *World) Pass(d time.Duration, each func(*shard.Out)) {
+func (w *World) Pass(d time.Duration, each func(*shard.Output)) {
 	until := w.Now + d
 	for {
 		next := w.Shard.NextWake()
@@ -116,7 +116,7 @@ func (w *World) Pass(d time.Duration, each func(*shard.Out)) {
 			return
 		}
 		w.Now = max(w.Now, time.Duration(next))
-		var out shard.Out
+		var out shard.Output
 		w.Shard.Wake(w.At(), &out)
 		each(&out)
 		w.Settle(&out)
@@ -130,7 +130,7 @@ func (w *World) Change(records ...metadata.Record) {
 		w.T.Fatalf("%v", err)
 	}
 	w.Image = image
-	var out shard.Out
+	var out shard.Output
 	w.Shard.SetImage(image, d, w.At(), &out)
 	w.Settle(&out)
 }

@@ -26,15 +26,15 @@ type adminRequest struct {
 	body   kmsg.Request // nil once the request has its response
 	// change is the work of a request that changes state. It returns an error if it has changed nothing, and
 	// otherwise calls finish, now or later.
-	change func(at shard.Moment, out *shard.Out) error
+	change func(at shard.EventTime, out *shard.Output) error
 	// discards returns the share partitions whose state change would replace or delete, without duplicates.
 	discards func(*group) []sharestate.Key
 }
 
 // newAdminRequest starts the timeout of a request. A change that has begun continues after it.
-func (gs *Groups) newAdminRequest(c wire.Caller, group string, body kmsg.Request, at shard.Moment) *adminRequest {
+func (gs *Groups) newAdminRequest(c wire.Caller, group string, body kmsg.Request, at shard.EventTime) *adminRequest {
 	r := &adminRequest{groups: gs, caller: c, group: strings.Clone(group), body: body}
-	gs.shard.Timers.Add(at.Now.Add(adminTimeout), shard.Operation(func(_ shard.Moment, out *shard.Out) {
+	gs.shard.Timers.Add(at.Now.Add(adminTimeout), shard.Operation(func(_ shard.EventTime, out *shard.Output) {
 		if change := gs.changes[r.group]; change != nil {
 			change.waiting = slices.DeleteFunc(change.waiting, func(other *adminRequest) bool { return other == r })
 		}
@@ -44,7 +44,7 @@ func (gs *Groups) newAdminRequest(c wire.Caller, group string, body kmsg.Request
 }
 
 // respond sends resp, or the API's error response if err is set. Only the first call has an effect.
-func (r *adminRequest) respond(resp kmsg.Response, err error, out *shard.Out) {
+func (r *adminRequest) respond(resp kmsg.Response, err error, out *shard.Output) {
 	if r.body == nil {
 		return
 	}
@@ -56,7 +56,7 @@ func (r *adminRequest) respond(resp kmsg.Response, err error, out *shard.Out) {
 }
 
 // submit runs change after the group's earlier state changes.
-func (r *adminRequest) submit(change func(shard.Moment, *shard.Out) error, at shard.Moment, out *shard.Out) {
+func (r *adminRequest) submit(change func(shard.EventTime, *shard.Output) error, at shard.EventTime, out *shard.Output) {
 	r.change = change
 	changes := r.groups.changes
 	if current := changes[r.group]; current != nil {
@@ -69,7 +69,7 @@ func (r *adminRequest) submit(change func(shard.Moment, *shard.Out) error, at sh
 
 // run starts the change, unless it would discard pending dead letters. Each share coordinator refuses that too, but
 // by then the change would have taken effect in the other partitions.
-func (r *adminRequest) run(at shard.Moment, out *shard.Out) {
+func (r *adminRequest) run(at shard.EventTime, out *shard.Output) {
 	change := r.change // a timeout clears it
 	call := &stateCall{groups: r.groups, group: r.group, request: sharestate.DeadLettersRequest}
 	if g, err := r.emptyGroup(); err == nil && sharestate.MayHaveDeadLetterTopic(r.groups.shard.Image, r.group) {
@@ -78,7 +78,7 @@ func (r *adminRequest) run(at shard.Moment, out *shard.Out) {
 			return !live
 		})
 	}
-	call.done = func(results stateResults, at shard.Moment, out *shard.Out) {
+	call.done = func(results stateResults, at shard.EventTime, out *shard.Output) {
 		for _, k := range call.keys {
 			// Any other error means that the partition has no state.
 			if err := results[k].Err; errors.Is(err, wire.ErrNonEmptyGroup) || errors.Is(err, wire.ErrCoordinatorNotAvailable) {
@@ -94,7 +94,7 @@ func (r *adminRequest) run(at shard.Moment, out *shard.Out) {
 }
 
 // finish responds to a request that was submitted, and ends its state change.
-func (r *adminRequest) finish(resp kmsg.Response, err error, out *shard.Out) {
+func (r *adminRequest) finish(resp kmsg.Response, err error, out *shard.Output) {
 	r.respond(resp, err, out)
 	r.groups.endStateChange(r.group, out)
 }
@@ -114,16 +114,16 @@ func (r *adminRequest) emptyGroup() (*group, error) {
 var _ shard.DeferredDeleter = (*group)(nil)
 
 // Delete deletes the group after its state.
-func (g *group) Delete(c wire.Caller, body *kmsg.DeleteGroupsRequest, at shard.Moment, out *shard.Out) {
+func (g *group) Delete(c wire.Caller, body *kmsg.DeleteGroupsRequest, at shard.EventTime, out *shard.Output) {
 	r := g.groups.newAdminRequest(c, g.ID, body, at)
 	resp := &kmsg.DeleteGroupsResponse{Version: body.Version, Groups: []kmsg.DeleteGroupsResponseGroup{{Group: r.group}}}
 	r.discards = func(g *group) []sharestate.Key { return g.partitionsOf(g.topics.ids()...) }
-	r.submit(func(_ shard.Moment, out *shard.Out) error {
+	r.submit(func(_ shard.EventTime, out *shard.Output) error {
 		g, err := r.emptyGroup()
 		if err != nil {
 			return err
 		}
-		stateDeleted := func(err error, _ shard.Moment, out *shard.Out) {
+		stateDeleted := func(err error, _ shard.EventTime, out *shard.Output) {
 			if err == nil {
 				g.Tombstone(out)
 				g.Log(out, slog.LevelInfo, "group deleted")

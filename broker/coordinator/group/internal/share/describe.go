@@ -23,7 +23,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) shareGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg.ShareGroupDescribeRequest, _ shard.Moment, out *shard.Out) {
+func (gs *Groups) shareGroupDescribe(c wire.Caller, _ *wire.Request, body *kmsg.ShareGroupDescribeRequest, _ shard.EventTime, out *shard.Output) {
 	resp := &kmsg.ShareGroupDescribeResponse{Version: body.Version}
 	for _, id := range body.GroupIDs {
 		desc := kmsg.NewShareGroupDescribeResponseGroup()

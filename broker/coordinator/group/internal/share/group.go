@@ -97,7 +97,7 @@ func (g *group) subscribedTopics() []string {
 // refresh brings a stale group up to date. It starts a new epoch if the input of the assignor has changed,
 // and then has the share coordinators initialize or delete the partitions' state as needed. cause is for the
 // rebalance history.
-func (g *group) refresh(cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+func (g *group) refresh(cause wire.Rebalance, at shard.EventTime, out *shard.Output) {
 	g.stale = g.stale || g.topicsVersion != g.Shard.TopicsVersion
 	if !g.stale || g.groups.ByID[g.ID] != g {
 		return
@@ -137,7 +137,7 @@ func (g *group) deferRefresh(cause wire.Rebalance, due clock.Instant) {
 		return
 	}
 	g.deferred = &cause
-	g.Shard.Timers.Add(due, shard.Operation(func(at shard.Moment, out *shard.Out) {
+	g.Shard.Timers.Add(due, shard.Operation(func(at shard.EventTime, out *shard.Output) {
 		if g.deferred == &cause {
 			g.deferred = nil
 			g.refresh(cause, at, out)
@@ -146,11 +146,11 @@ func (g *group) deferRefresh(cause wire.Rebalance, due clock.Instant) {
 }
 
 // refreshTopics calls refresh when no particular member is the cause of a new epoch.
-func (g *group) refreshTopics(at shard.Moment, out *shard.Out) {
+func (g *group) refreshTopics(at shard.EventTime, out *shard.Output) {
 	g.refresh(wire.Rebalance{Reason: "assignable partitions changed"}, at, out)
 }
 
-func (g *group) extendSession(id string, at shard.Moment) {
+func (g *group) extendSession(id string, at shard.EventTime) {
 	g.sessions.Open(id).Renew(g.DurationSetting("share.session.timeout.ms"), at)
 }
 
@@ -162,11 +162,11 @@ func (g *group) Identify(id string) (shard.Identity, int32, bool) {
 }
 
 // Expire removes members, and assigns their partitions to the others.
-func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.EventTime, out *shard.Output) {
 	for _, id := range ids {
 		g.tombstoneMember(id, out)
 	}
-	out.AfterReplay(func(at shard.Moment, out *shard.Out) { g.refresh(cause, at, out) }, at)
+	out.AfterReplay(func(at shard.EventTime, out *shard.Output) { g.refresh(cause, at, out) }, at)
 }
 
 func (m *member) identity(id string) shard.Identity {

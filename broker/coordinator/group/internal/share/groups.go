@@ -50,7 +50,7 @@ func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 // StartGroup starts the members' sessions once the shard has loaded its log, and queues a refresh of the group. The
 // refresh starts a new group epoch if a change of members was committed without one. It also resumes the
 // initializations and deletions of state that were in progress.
-func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) StartGroup(id string, at shard.EventTime, out *shard.Output) {
 	g := gs.ByID[id]
 	if g == nil {
 		return
@@ -61,10 +61,10 @@ func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
 	g.queue(g.refreshTopics, at, out)
 }
 
-func (*Groups) Start(shard.Moment, *shard.Out) {}
+func (*Groups) Start(shard.EventTime, *shard.Output) {}
 
 // TopicsChanged implements shard.TopicWatcher. A created, grown or deleted topic may affect even a group without members.
-func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) TopicsChanged(id string, at shard.EventTime, out *shard.Output) {
 	switch g := gs.ByID[id]; {
 	case g == nil:
 	case g.HasMembers():
@@ -75,7 +75,7 @@ func (gs *Groups) TopicsChanged(id string, at shard.Moment, out *shard.Out) {
 }
 
 // queue runs an operation on the whole group as a follow-up, and charges the budget for it.
-func (g *group) queue(op shard.Operation, at shard.Moment, out *shard.Out) {
+func (g *group) queue(op shard.Operation, at shard.EventTime, out *shard.Output) {
 	const itemsPerGroup = 10
 	at.Budget.Spend(itemsPerGroup + (1+len(g.members))*len(g.topics))
 	out.FollowUp(op)
@@ -126,17 +126,17 @@ func (g *group) Subscribes(topic string) bool {
 func (g *group) Assigned(func(string, int32, shard.Identity)) {}
 
 // ValidateCommit rejects every commit, since a share group has no committed offsets.
-func (g *group) ValidateCommit(*kmsg.OffsetCommitRequest, shard.Moment) error {
+func (g *group) ValidateCommit(*kmsg.OffsetCommitRequest, shard.EventTime) error {
 	return fmt.Errorf("%w: %q is a share group", wire.ErrGroupNotFound, g.ID)
 }
 
-func (g *group) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) error {
+func (g *group) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, at shard.EventTime) error {
 	return g.ValidateCommit(req, at)
 }
 
 func (g *group) ValidateFetch(*string, int32) error { return nil }
 
-func (gs *Groups) Shrink(out *shard.Out) {
+func (gs *Groups) Shrink(out *shard.Output) {
 	gs.Table.Shrink(out)
 	if len(gs.ByID) > 0 && !gs.expiry.Running() {
 		out.FollowUp(gs.expireUnused)
@@ -145,7 +145,7 @@ func (gs *Groups) Shrink(out *shard.Out) {
 
 // expireUnused deletes the share groups that have had neither members nor topics since the previous expiry check. A
 // group with state of an existing topic never expires: without its position it would skip or repeat records.
-func (gs *Groups) expireUnused(at shard.Moment, out *shard.Out) {
+func (gs *Groups) expireUnused(at shard.EventTime, out *shard.Output) {
 	gs.shard.Sweep(&gs.expiry, shard.Operation(gs.expireUnused), at, out, func(id string) bool {
 		g := gs.ByID[id]
 		if g == nil {

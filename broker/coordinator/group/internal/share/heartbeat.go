@@ -38,7 +38,7 @@ func validateHeartbeat(body *kmsg.ShareGroupHeartbeatRequest) error {
 // shareGroupHeartbeat proceeds in three steps, each after the records of the one before have been replayed. It
 // updates the member's metadata, refreshes the group, and moves the member to its target assignment. Most
 // heartbeats write nothing in any of them.
-func (gs *Groups) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ShareGroupHeartbeatRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg.ShareGroupHeartbeatRequest, at shard.EventTime, out *shard.Output) {
 	reject := func(err error) { out.Reply(c, wire.ErrorResponse(body, err)) }
 	old, err := gs.admit(body)
 	if err != nil {
@@ -64,7 +64,7 @@ func (gs *Groups) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg
 		}
 		out.Records = append(out.Records, records...)
 	}
-	out.AfterReplay(func(at shard.Moment, out *shard.Out) {
+	out.AfterReplay(func(at shard.EventTime, out *shard.Output) {
 		g := gs.ByID[body.GroupID]
 		g.extendSession(id, at)
 		if reason == "" {
@@ -72,7 +72,7 @@ func (gs *Groups) shareGroupHeartbeat(c wire.Caller, r *wire.Request, body *kmsg
 		} else {
 			g.refresh(g.members[id].identity(id).Cause(reason), at, out)
 		}
-		out.AfterReplay(func(_ shard.Moment, out *shard.Out) {
+		out.AfterReplay(func(_ shard.EventTime, out *shard.Output) {
 			g.sendAssignment(id, body, resp, out)
 			out.Reply(c, resp)
 		}, at)
@@ -139,7 +139,7 @@ func (m *member) afterHeartbeat(r *wire.Request, body *kmsg.ShareGroupHeartbeatR
 }
 
 // sendAssignment moves a member to the group epoch and its target assignment, and fills in the response.
-func (g *group) sendAssignment(id string, body *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse, out *shard.Out) {
+func (g *group) sendAssignment(id string, body *kmsg.ShareGroupHeartbeatRequest, resp *kmsg.ShareGroupHeartbeatResponse, out *shard.Output) {
 	old := g.assignments[id]
 	a := old
 	if target := g.subscribedTarget(id); old.epoch != g.groupEpoch() || !target.Equal(old.partitions) {

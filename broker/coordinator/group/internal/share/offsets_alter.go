@@ -38,18 +38,18 @@ func init() {
 	})
 }
 
-func (gs *Groups) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.AlterShareGroupOffsetsRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) alterShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.AlterShareGroupOffsetsRequest, at shard.EventTime, out *shard.Output) {
 	r := gs.newAdminRequest(c, body.GroupID, body, at)
 	r.discards = func(*group) []sharestate.Key {
 		_, keys, _ := gs.parseStartOffsets(r.group, body)
 		return keys
 	}
-	r.submit(func(at shard.Moment, out *shard.Out) error { return gs.resetStartOffsets(r, body, at, out) }, at, out)
+	r.submit(func(at shard.EventTime, out *shard.Output) error { return gs.resetStartOffsets(r, body, at, out) }, at, out)
 }
 
 // resetStartOffsets has the share coordinators initialize the requested partitions again, at their new start
 // offsets, and then finishes r. If it returns an error, it has changed nothing.
-func (gs *Groups) resetStartOffsets(r *adminRequest, body *kmsg.AlterShareGroupOffsetsRequest, at shard.Moment, out *shard.Out) error {
+func (gs *Groups) resetStartOffsets(r *adminRequest, body *kmsg.AlterShareGroupOffsetsRequest, at shard.EventTime, out *shard.Output) error {
 	g, err := gs.find(r.group)
 	if err != nil {
 		return err
@@ -86,8 +86,8 @@ func (gs *Groups) resetStartOffsets(r *adminRequest, body *kmsg.AlterShareGroupO
 	reset := func(keys []sharestate.Key, stateEpoch int32) kmsg.Request {
 		return sharestate.ResetRequest(keys, stateEpoch, startOffsets)
 	}
-	finish := func(err error, _ shard.Moment, out *shard.Out) { r.finish(resp, err, out) }
-	out.AfterReplay(func(_ shard.Moment, out *shard.Out) {
+	finish := func(err error, _ shard.EventTime, out *shard.Output) { r.finish(resp, err, out) }
+	out.AfterReplay(func(_ shard.EventTime, out *shard.Output) {
 		g := gs.ByID[r.group]
 		g.initializeState(g.topics.withTopicsOf(keys, gs.shard.Image), keys, reset, finish, out)
 	}, at)

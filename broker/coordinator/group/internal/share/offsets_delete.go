@@ -26,7 +26,7 @@ func init() {
 	})
 }
 
-func (gs *Groups) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *kmsg.DeleteShareGroupOffsetsRequest, at shard.EventTime, out *shard.Output) {
 	r := gs.newAdminRequest(c, body.GroupID, body, at)
 	r.discards = func(g *group) []sharestate.Key {
 		named := map[metadata.TopicID]bool{}
@@ -37,7 +37,7 @@ func (gs *Groups) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *
 		}
 		return g.partitionsOf(g.topics.idsWhere(func(id metadata.TopicID, _ topicState) bool { return named[id] })...)
 	}
-	r.submit(func(_ shard.Moment, out *shard.Out) error {
+	r.submit(func(_ shard.EventTime, out *shard.Output) error {
 		g, err := r.emptyGroup()
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func (gs *Groups) deleteShareGroupOffsets(c wire.Caller, _ *wire.Request, body *
 			return nil
 		}
 		slices.SortStableFunc(ids, partset.CompareTopics)
-		g.deleteState(slices.Compact(ids), func(err error, _ shard.Moment, out *shard.Out) { r.finish(resp, err, out) }, out)
+		g.deleteState(slices.Compact(ids), func(err error, _ shard.EventTime, out *shard.Output) { r.finish(resp, err, out) }, out)
 		return nil
 	}, at, out)
 }

@@ -49,7 +49,7 @@ type offsetsQuery struct {
 	pendingCalls   int // the ListOffsets requests in flight
 }
 
-func (gs *Groups) describeShareGroupOffsets(c wire.Caller, _ *wire.Request, body *describeOffsetsRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) describeShareGroupOffsets(c wire.Caller, _ *wire.Request, body *describeOffsetsRequest, at shard.EventTime, out *shard.Output) {
 	requested := &body.Groups[0]
 	q := &offsetsQuery{
 		adminRequest:   gs.newAdminRequest(c, requested.GroupID, body, at),
@@ -58,7 +58,7 @@ func (gs *Groups) describeShareGroupOffsets(c wire.Caller, _ *wire.Request, body
 	q.resp = &describeOffsetsResponse{Version: body.Version, Groups: []kmsg.DescribeShareGroupOffsetsResponseGroup{{GroupID: q.group}}}
 	keys := q.listPartitions(requested.Topics)
 	call := &stateCall{groups: gs, group: q.group, keys: keys, request: sharestate.SummaryRequest}
-	call.done = func(summaries stateResults, _ shard.Moment, out *shard.Out) {
+	call.done = func(summaries stateResults, _ shard.EventTime, out *shard.Output) {
 		q.summaries = summaries
 		if q.resp.Version >= 1 {
 			q.readHighWatermarks(keys, out)
@@ -111,7 +111,7 @@ func (q *offsetsQuery) listPartitions(requested []kmsg.DescribeShareGroupOffsets
 }
 
 // readHighWatermarks sends one ListOffsets to each leader of a partition that has a start offset.
-func (q *offsetsQuery) readHighWatermarks(keys []sharestate.Key, out *shard.Out) {
+func (q *offsetsQuery) readHighWatermarks(keys []sharestate.Key, out *shard.Output) {
 	const consumerReplicaID, latestTimestamp = -1, -1
 	image := q.groups.shard.Image
 	requests := map[metadata.NodeID]*kmsg.ListOffsetsRequest{}
@@ -142,7 +142,7 @@ func (q *offsetsQuery) readHighWatermarks(keys []sharestate.Key, out *shard.Out)
 }
 
 // handleHighWatermarks takes one leader's ListOffsets response. A failure only leaves the lag unknown.
-func (q *offsetsQuery) handleHighWatermarks(resp kmsg.Response, _ error, _ shard.Moment, out *shard.Out) {
+func (q *offsetsQuery) handleHighWatermarks(resp kmsg.Response, _ error, _ shard.EventTime, out *shard.Output) {
 	if list, ok := resp.(*kmsg.ListOffsetsResponse); ok {
 		for _, named := range list.Topics {
 			t, exists := q.groups.shard.Image.Topic(named.Topic)
@@ -158,7 +158,7 @@ func (q *offsetsQuery) handleHighWatermarks(resp kmsg.Response, _ error, _ shard
 }
 
 // respondIfComplete fills in the offsets and lags and responds, unless a ListOffsets is still in flight.
-func (q *offsetsQuery) respondIfComplete(out *shard.Out) {
+func (q *offsetsQuery) respondIfComplete(out *shard.Output) {
 	if q.pendingCalls > 0 {
 		return
 	}

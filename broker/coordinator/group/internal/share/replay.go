@@ -83,7 +83,7 @@ func (g *group) records() (records []shard.Record) {
 }
 
 // Tombstone appends a tombstone for every key of the group.
-func (g *group) Tombstone(out *shard.Out) {
+func (g *group) Tombstone(out *shard.Output) {
 	for _, r := range g.records() {
 		out.Records = append(out.Records, shard.Record{Key: r.Key})
 	}
@@ -91,7 +91,7 @@ func (g *group) Tombstone(out *shard.Out) {
 
 // tombstoneMember appends the tombstones of a member. That of its metadata comes last, so that a member whose
 // removal commits only in part still expires.
-func (g *group) tombstoneMember(id string, out *shard.Out) {
+func (g *group) tombstoneMember(id string, out *shard.Output) {
 	for _, kind := range [...]uint16{format.ShareAssignment, format.ShareTarget, format.ShareMember} {
 		g.Write(kind, id, nil, out)
 	}

@@ -36,8 +36,8 @@ type stateChange struct {
 func (c *stateChange) needsEmptyGroup() bool { return c != nil && c.byAdmin }
 
 // endStateChange ends a group's change once its last records have been replayed, and begins the next.
-func (gs *Groups) endStateChange(id string, out *shard.Out) {
-	out.FollowUp(func(at shard.Moment, out *shard.Out) {
+func (gs *Groups) endStateChange(id string, out *shard.Output) {
+	out.FollowUp(func(at shard.EventTime, out *shard.Output) {
 		change := gs.changes[id]
 		if len(change.waiting) > 0 {
 			next := change.waiting[0]
@@ -55,12 +55,12 @@ func (gs *Groups) endStateChange(id string, out *shard.Out) {
 
 // syncState begins the next change that the group needs, if any: it finishes deletions, and initializes the
 // partitions of the topics that the group knows or subscribes to. The end of each change calls it again.
-func (g *group) syncState(at shard.Moment, out *shard.Out) {
+func (g *group) syncState(at shard.EventTime, out *shard.Output) {
 	gs := g.groups
 	if g.paused || gs.changes[g.ID] != nil || gs.ByID[g.ID] != g {
 		return
 	}
-	finish := func(err error, at shard.Moment, out *shard.Out) {
+	finish := func(err error, at shard.EventTime, out *shard.Output) {
 		if err != nil {
 			g.pauseSync(err, at, out)
 		}
@@ -87,11 +87,11 @@ func (g *group) syncState(at shard.Moment, out *shard.Out) {
 }
 
 // pauseSync makes syncState wait for syncRetryDelay after a failure, and then calls it again.
-func (g *group) pauseSync(err error, at shard.Moment, out *shard.Out) {
+func (g *group) pauseSync(err error, at shard.EventTime, out *shard.Output) {
 	assert.Reached("group: change of share state failed")
 	g.Log(out, slog.LevelWarn, "cannot initialize or delete share partitions; retrying", slog.String("err", err.Error()))
 	g.paused = true
-	g.Shard.Timers.Add(at.Now.Add(syncRetryDelay), shard.Operation(func(at shard.Moment, out *shard.Out) {
+	g.Shard.Timers.Add(at.Now.Add(syncRetryDelay), shard.Operation(func(at shard.EventTime, out *shard.Output) {
 		g.paused = false
 		g.syncState(at, out)
 	}))
@@ -118,13 +118,13 @@ type stateRequestFunc func(keys []sharestate.Key, stateEpoch int32) kmsg.Request
 
 // stateChangeDone receives the first error of a change, which may have succeeded for other partitions. The
 // record of the outcome is in out, and has not been replayed.
-type stateChangeDone func(err error, at shard.Moment, out *shard.Out)
+type stateChangeDone func(err error, at shard.EventTime, out *shard.Output)
 
 // initializeState sends share partitions an InitializeShareGroupState, and makes them assignable. They must
 // exist, and their topics must not be in deletion. topics is the group's next list, which includes those.
-func (g *group) initializeState(topics topicStates, keys []sharestate.Key, request stateRequestFunc, done stateChangeDone, out *shard.Out) {
+func (g *group) initializeState(topics topicStates, keys []sharestate.Key, request stateRequestFunc, done stateChangeDone, out *shard.Output) {
 	g.putTopics(topics, out)
-	g.callWithNewEpoch(keys, request, func(results stateResults, at shard.Moment, out *shard.Out) {
+	g.callWithNewEpoch(keys, request, func(results stateResults, at shard.EventTime, out *shard.Output) {
 		var initialized []sharestate.Key
 		var err error
 		for _, k := range keys {
@@ -140,10 +140,10 @@ func (g *group) initializeState(topics topicStates, keys []sharestate.Key, reque
 
 // deleteState deletes the state of every partition of some of the group's topics, and then forgets them. The
 // share coordinators remove the state of a deleted topic on their own.
-func (g *group) deleteState(ids []metadata.TopicID, done stateChangeDone, out *shard.Out) {
+func (g *group) deleteState(ids []metadata.TopicID, done stateChangeDone, out *shard.Output) {
 	keys := g.partitionsOf(ids...)
 	g.putTopics(g.topics.withDeleting(ids), out)
-	g.callWithNewEpoch(keys, sharestate.DeleteRequest, func(results stateResults, at shard.Moment, out *shard.Out) {
+	g.callWithNewEpoch(keys, sharestate.DeleteRequest, func(results stateResults, at shard.EventTime, out *shard.Output) {
 		var err error
 		for _, k := range keys {
 			if _, exists := g.Shard.Image.TopicByID(k.TopicID); exists {
@@ -169,7 +169,7 @@ func (g *group) partitionsOf(ids ...metadata.TopicID) (keys []sharestate.Key) {
 
 // callWithNewEpoch takes the next state epoch, and starts a stateCall once that and the records in out have
 // committed.
-func (g *group) callWithNewEpoch(keys []sharestate.Key, request stateRequestFunc, done func(stateResults, shard.Moment, *shard.Out), out *shard.Out) {
+func (g *group) callWithNewEpoch(keys []sharestate.Key, request stateRequestFunc, done func(stateResults, shard.EventTime, *shard.Output), out *shard.Output) {
 	// The new epoch must exceed the last one that this shard has used. If the shard's log has lost records, a share
 	// coordinator may know a higher one. fencingEpoch is the highest such epoch that has made a request fail.
 	groups := g.groups

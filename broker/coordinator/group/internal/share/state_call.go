@@ -37,13 +37,13 @@ type stateCall struct {
 	// request builds the request for those of the keys that have one coordinator.
 	request func([]sharestate.Key) kmsg.Request
 	// done runs once every key has a result. Each failure to reach a coordinator is COORDINATOR_NOT_AVAILABLE.
-	done func(stateResults, shard.Moment, *shard.Out)
+	done func(stateResults, shard.EventTime, *shard.Output)
 
 	deadline clock.Instant
 	results  stateResults
 }
 
-func (c *stateCall) start(at shard.Moment, out *shard.Out) {
+func (c *stateCall) start(at shard.EventTime, out *shard.Output) {
 	c.deadline = at.Now.Add(stateCallTimeout)
 	c.results = stateResults{}
 	if len(c.keys) == 0 {
@@ -54,11 +54,11 @@ func (c *stateCall) start(at shard.Moment, out *shard.Out) {
 }
 
 // send makes one attempt for keys, each of which then reaches handleResponse.
-func (c *stateCall) send(keys []sharestate.Key, at shard.Moment, out *shard.Out) {
+func (c *stateCall) send(keys []sharestate.Key, at shard.EventTime, out *shard.Output) {
 	gs := c.groups
 	if _, ok := gs.shard.Image.Topic(sharestate.Topic); !ok {
 		// There are no share coordinators yet. Have this broker create their topic, and retry whatever it responds.
-		retry := func(_ kmsg.Response, _ error, at shard.Moment, out *shard.Out) {
+		retry := func(_ kmsg.Response, _ error, at shard.EventTime, out *shard.Output) {
 			c.handleResponse(keys, nil, wire.ErrCoordinatorNotAvailable, at, out)
 		}
 		out.Call(gs.localBroker(c.group), sharestate.CreateTopicRequest(keys[0]), retry)
@@ -71,7 +71,7 @@ func (c *stateCall) send(keys []sharestate.Key, at shard.Moment, out *shard.Out)
 	}
 	for _, node := range slices.Sorted(maps.Keys(byCoordinator)) {
 		for chunk := range slices.Chunk(byCoordinator[node], maxKeysPerStateRequest) {
-			done := func(resp kmsg.Response, err error, at shard.Moment, out *shard.Out) {
+			done := func(resp kmsg.Response, err error, at shard.EventTime, out *shard.Output) {
 				c.handleResponse(chunk, resp, err, at, out)
 			}
 			if node == metadata.NoNode {
@@ -84,7 +84,7 @@ func (c *stateCall) send(keys []sharestate.Key, at shard.Moment, out *shard.Out)
 }
 
 // handleResponse takes the outcome of the request for keys. callErr is set if there is no response.
-func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, callErr error, at shard.Moment, out *shard.Out) {
+func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, callErr error, at shard.EventTime, out *shard.Output) {
 	results := sharestate.Results(c.group, resp)
 	var retries []sharestate.Key
 	for _, k := range keys {
@@ -108,7 +108,7 @@ func (c *stateCall) handleResponse(keys []sharestate.Key, resp kmsg.Response, ca
 		c.results[k] = result
 	}
 	if len(retries) > 0 {
-		c.groups.shard.Timers.Add(at.Now.Add(stateRetryDelay), shard.Operation(func(at shard.Moment, out *shard.Out) { c.send(retries, at, out) }))
+		c.groups.shard.Timers.Add(at.Now.Add(stateRetryDelay), shard.Operation(func(at shard.EventTime, out *shard.Output) { c.send(retries, at, out) }))
 	} else if len(c.results) == len(c.keys) {
 		c.done(c.results, at, out)
 	}

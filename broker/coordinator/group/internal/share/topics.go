@@ -119,7 +119,7 @@ func (ts topicStates) without(ids []metadata.TopicID) topicStates {
 }
 
 // putTopics appends the record that sets the group's topics, if they differ.
-func (g *group) putTopics(next topicStates, out *shard.Out) {
+func (g *group) putTopics(next topicStates, out *shard.Output) {
 	if value := next.encode(); !slices.Equal(value, g.topics.encode()) {
 		g.Write(format.ShareTopics, "", value, out)
 	}

@@ -30,7 +30,7 @@ func init() {
 // plugin, and pawl stores none.
 const descriptionNotStored = 1
 
-func (gs *Groups) streamsGroupDescribe(c wire.Caller, _ *wire.Request, req *kmsg.StreamsGroupDescribeRequest, _ shard.Moment, out *shard.Out) {
+func (gs *Groups) streamsGroupDescribe(c wire.Caller, _ *wire.Request, req *kmsg.StreamsGroupDescribeRequest, _ shard.EventTime, out *shard.Output) {
 	resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 	for _, id := range req.Groups {
 		desc := kmsg.NewStreamsGroupDescribeResponseGroup()

@@ -45,14 +45,14 @@ func newStreamsWorld(t shardtest.Fataler, settings ...string) *streamsWorld {
 }
 
 func (w *streamsWorld) send(req kmsg.Request) kmsg.Response {
-	var out shard.Out
+	var out shard.Output
 	resp := w.Ask(req, &out)
 	w.calls = append(w.calls, out.Calls()...)
 	w.Settle(&out)
 	return resp
 }
 
-func (w *streamsWorld) wait(d time.Duration) { w.Pass(d, func(*shard.Out) {}) }
+func (w *streamsWorld) wait(d time.Duration) { w.Pass(d, func(*shard.Output) {}) }
 
 func (w *streamsWorld) describe() kmsg.StreamsGroupDescribeResponseGroup {
 	return w.send(&kmsg.StreamsGroupDescribeRequest{Groups: []string{"g"}}).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
@@ -219,7 +219,7 @@ func TestStreamsInternalTopicsAreCreated(t *testing.T) {
 		t.Errorf("requested %+v", topic)
 	}
 	wantCalls(a.expect(missing), 1, "new")
-	w.calls[0].Done(nil, errors.New("timeout"), w.At(), &shard.Out{})
+	w.calls[0].Done(nil, errors.New("timeout"), w.At(), &shard.Output{})
 	wantCalls(a.expect(missing), 1, "did not respond")
 	w.wait(5 * time.Second)
 	wantCalls(a.expect(missing), 2, "did not respond")
@@ -260,7 +260,7 @@ func TestStreamsEndpointsAreSentWhenTheyChange(t *testing.T) {
 		return text
 	}
 	got := []string{endpoints(a), endpoints(a), endpoints(b), endpoints(a)}
-	w.Load(&shard.Out{})
+	w.Load(&shard.Output{})
 	got = append(got, endpoints(a))
 	if want := []string{"p:in[0 1];", "", "p:in[0 1];q;", "q;p:in[0];", "q;p:in[0];"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -324,7 +324,7 @@ func TestStreamsAndClassicGroupsReplaceEachOtherWhenEmpty(t *testing.T) {
 func TestStreamsOffsetsExpireOnlyOnceTheGroupIsEmpty(t *testing.T) {
 	w := newStreamsWorld(t)
 	w.Config.Retention, w.Config.RetentionCheck = time.Minute, 10*time.Second
-	w.Load(&shard.Out{})
+	w.Load(&shard.Output{})
 	a := w.thread("a", "p")
 	a.expect("epoch 2 active [0 1] standby []")
 	w.wantCode("commit", w.commit("a", 2, 0), nil)

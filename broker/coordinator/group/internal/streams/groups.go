@@ -30,7 +30,7 @@ func (gs *Groups) AddToHash(h shard.Hash) shard.Hash {
 }
 
 // StartGroup starts the members' sessions.
-func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
+func (gs *Groups) StartGroup(id string, at shard.EventTime, out *shard.Output) {
 	g := gs.ByID[id]
 	if g == nil {
 		return
@@ -53,12 +53,12 @@ func (gs *Groups) StartGroup(id string, at shard.Moment, out *shard.Out) {
 		g.endpointEpoch = gs.shard.Rand.Int32()
 	case g.epochTimestamp > 0:
 		// The retention of the offsets counts from when the group became empty, the time of its last epoch record.
-		gs.shard.Offsets.MarkEmpty(id, shard.Moment{Wall: g.epochTimestamp})
+		gs.shard.Offsets.MarkEmpty(id, shard.EventTime{Wall: g.epochTimestamp})
 	}
 }
 
 // Start starts the periodic timer that deletes groups without members and offsets.
-func (gs *Groups) Start(at shard.Moment, _ *shard.Out) { gs.shard.ExpireEmptyGroups(gs, at) }
+func (gs *Groups) Start(at shard.EventTime, _ *shard.Output) { gs.shard.ExpireEmptyGroups(gs, at) }
 
 // consistent reports whether the group has all its records, no task has two active members and no instance id
 // two holders. It is false only if the log has lost records, or ends inside the deletion of a group or member.

@@ -52,7 +52,7 @@ func validateHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	return nil
 }
 
-func (gs *Groups) streamsGroupHeartbeat(c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at shard.Moment, out *shard.Out) {
+func (gs *Groups) streamsGroupHeartbeat(c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at shard.EventTime, out *shard.Output) {
 	resp := req.ResponseKind().(*kmsg.StreamsGroupHeartbeatResponse)
 	resp.Default()
 	resp.MemberID, resp.Status = req.MemberID, []topology.Status{}
@@ -76,7 +76,7 @@ func (gs *Groups) streamsGroupHeartbeat(c wire.Caller, r *wire.Request, req *kms
 
 // getOrCreate returns the streams group of an id. For a joining member it creates the group if
 // necessary, in place of an empty classic group. The caller must add a new group to the shard.
-func (gs *Groups) getOrCreate(id string, isJoin bool, out *shard.Out) (*group, error) {
+func (gs *Groups) getOrCreate(id string, isJoin bool, out *shard.Output) (*group, error) {
 	existing := gs.shard.Lookup(id)
 	if g, ok := existing.(*group); ok {
 		return g, nil
@@ -97,7 +97,7 @@ func (gs *Groups) getOrCreate(id string, isJoin bool, out *shard.Out) (*group, e
 // update handles a heartbeat that joins or stays in a group. After an error, the caller must
 // discard the records that it appended.
 func (gs *Groups) update(
-	c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at shard.Moment, out *shard.Out, resp *kmsg.StreamsGroupHeartbeatResponse,
+	c wire.Caller, r *wire.Request, req *kmsg.StreamsGroupHeartbeatRequest, at shard.EventTime, out *shard.Output, resp *kmsg.StreamsGroupHeartbeatResponse,
 ) (err error) {
 	u := &memberUpdate{req: req, out: out}
 	if u.isJoin() {
@@ -133,7 +133,7 @@ func (gs *Groups) update(
 }
 
 // applyTransient changes the group's transient state, once the update can no longer fail.
-func (u *memberUpdate) applyTransient(c wire.Caller, at shard.Moment) {
+func (u *memberUpdate) applyTransient(c wire.Caller, at shard.EventTime) {
 	g, m, req := u.group, &u.member, u.req
 	g.layout, g.delayUntil = u.layout, u.delayUntil
 	if u.rebalanceReason != "" {
@@ -172,7 +172,7 @@ func (u *memberUpdate) before() *member {
 }
 
 // requestShutdown makes every response ask its member to shut down, until all members have.
-func (g *group) requestShutdown(memberID string, out *shard.Out) {
+func (g *group) requestShutdown(memberID string, out *shard.Output) {
 	if g.shutdownBy == "" {
 		g.shutdownBy = strings.Clone(memberID)
 		g.Log(out, slog.LevelWarn, "member requested the shutdown of its application", slog.String("member", g.shutdownBy))
@@ -219,7 +219,7 @@ func (u *memberUpdate) mustSendTasks() bool {
 }
 
 // statuses returns the conditions that apply to the member. It also starts to create missing internal topics.
-func (u *memberUpdate) statuses(r *wire.Request, at shard.Moment) []topology.Status {
+func (u *memberUpdate) statuses(r *wire.Request, at shard.EventTime) []topology.Status {
 	g, m := u.group, &u.member
 	list := []topology.Status{}
 	add := func(code int8, detail string) {
@@ -258,7 +258,7 @@ func (u *memberUpdate) statuses(r *wire.Request, at shard.Moment) []topology.Sta
 
 // leave removes a member. A static member that leaves temporarily instead keeps its tasks until it
 // returns or its session expires.
-func (gs *Groups) leave(req *kmsg.StreamsGroupHeartbeatRequest, at shard.Moment, out *shard.Out) error {
+func (gs *Groups) leave(req *kmsg.StreamsGroupHeartbeatRequest, at shard.EventTime, out *shard.Output) error {
 	g := gs.ByID[req.Group]
 	if g == nil {
 		return fmt.Errorf("%w: streams group %q", wire.ErrGroupNotFound, req.Group)

@@ -51,7 +51,7 @@ func TestGeneratedStreamsGroupModel(t *testing.T) {
 		standbys := rapid.IntRange(0, 2).Draw(t, "standbys")
 		w := newStreamsWorld(t, fmt.Sprint("num.standby.replicas=", standbys))
 		w.Config.Retention, w.Config.RetentionCheck = 2*time.Minute, time.Minute
-		w.Load(&shard.Out{})
+		w.Load(&shard.Output{})
 		partitions := int32(2)
 		var threads []*streamThread
 		for i := range 5 {
@@ -99,7 +99,7 @@ func TestGeneratedStreamsGroupModel(t *testing.T) {
 			"compact and load": func(t *rapid.T) {
 				want := w.Shard.Sum()
 				w.Log = shardtest.PartlyCompacted(rapid.Uint64().Draw(t, "compaction seed"), w.Log)
-				w.Load(&shard.Out{})
+				w.Load(&shard.Output{})
 				if got := w.Shard.Sum(); got != want {
 					t.Fatalf("the compacted log loads as %x, want %x", got, want)
 				}
@@ -125,7 +125,7 @@ func TestGeneratedStreamsGroupModel(t *testing.T) {
 
 		// A log that lacks its last records still loads, and every key of it expires in the end.
 		w.Log = w.Log[:len(w.Log)-rapid.IntRange(0, len(w.Log)).Draw(t, "records lost")]
-		w.Load(&shard.Out{})
+		w.Load(&shard.Output{})
 		w.wait(10 * time.Minute)
 		shardtest.CheckEmpty(t, newShard, w.Shard, w.Log)
 	})

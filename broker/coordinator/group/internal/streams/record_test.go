@@ -44,7 +44,7 @@ func TestStreamsRecordsMatchKafka(t *testing.T) {
 	g.members = []*member{{id: "m", memberMetadata: described, Progress: progress}}
 	g.targets["m"], g.topology = assigned.WithoutEpochs(), &topology.Topology{Spec: spec}
 
-	var out shard.Out
+	var out shard.Output
 	g.Write(format.StreamsEpoch, "", g.groupEpoch.encode(), &out)
 	g.Write(format.StreamsMember, "m", described.encodeMetadata(), &out)
 	g.Write(format.StreamsTargetEpoch, "", format.EncodeEpochValue(g.targetEpoch), &out)

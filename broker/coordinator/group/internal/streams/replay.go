@@ -135,13 +135,13 @@ func (g *group) removeHolder(m *member) {
 	}
 }
 
-func (g *group) tombstoneMember(id string, out *shard.Out) {
+func (g *group) tombstoneMember(id string, out *shard.Output) {
 	for _, kind := range [...]uint16{format.StreamsProgress, format.StreamsTarget, format.StreamsMember} {
 		g.Write(kind, id, nil, out)
 	}
 }
 
-func (g *group) Tombstone(out *shard.Out) {
+func (g *group) Tombstone(out *shard.Output) {
 	for _, m := range g.members {
 		g.tombstoneMember(m.id, out)
 	}

@@ -25,7 +25,7 @@ type sessionData struct {
 
 // renewDeadlines renews m's session, which it creates if necessary, and starts or cancels its revocation
 // deadline. m's records need not have been replayed yet.
-func (g *group) renewDeadlines(m *member, at shard.Moment) *session.Session[sessionData] {
+func (g *group) renewDeadlines(m *member, at shard.EventTime) *session.Session[sessionData] {
 	sess := g.sessions.Open(m.id)
 	switch {
 	case m.State != reconcile.Unrevoked:
@@ -40,7 +40,7 @@ func (g *group) renewDeadlines(m *member, at shard.Moment) *session.Session[sess
 
 // removeMembers increments the group epoch and removes members. The next heartbeat computes the new target
 // assignment.
-func (g *group) removeMembers(removed []*member, at shard.Moment, out *shard.Out) {
+func (g *group) removeMembers(removed []*member, at shard.EventTime, out *shard.Output) {
 	next := g.groupEpoch
 	next.epoch++
 	g.Write(format.StreamsEpoch, "", next.encode(), out)
@@ -66,7 +66,7 @@ func (g *group) Identify(id string) (shard.Identity, int32, bool) {
 	return shard.Identity{}, 0, false
 }
 
-func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.Moment, out *shard.Out) {
+func (g *group) Expire(ids []string, cause wire.Rebalance, at shard.EventTime, out *shard.Output) {
 	var removed []*member
 	for _, id := range ids {
 		removed = append(removed, g.member(id))

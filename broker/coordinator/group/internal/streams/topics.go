@@ -56,7 +56,7 @@ type topicCreation struct {
 
 // createInternalTopics asks the controller for the missing internal topics, with the permissions and quota of the
 // client that sent r. It returns the known reason why they are still missing, or "".
-func (g *group) createInternalTopics(r *wire.Request, at shard.Moment, out *shard.Out) (obstacle string) {
+func (g *group) createInternalTopics(r *wire.Request, at shard.EventTime, out *shard.Output) (obstacle string) {
 	client := r.Context()
 	if mayCreate := g.Shard.Config.MayCreate; mayCreate != nil {
 		var denied []string
@@ -97,7 +97,7 @@ func createTopicsRequest(topics []kmsg.TopicInfo) *kmsg.CreateTopicsRequest {
 }
 
 // topicsCreated takes the outcome of a CreateTopics request. A later heartbeat retries if topics are still missing.
-func (g *group) topicsCreated(resp kmsg.Response, err error, at shard.Moment, out *shard.Out) {
+func (g *group) topicsCreated(resp kmsg.Response, err error, at shard.EventTime, out *shard.Output) {
 	previous := g.creation.failure
 	g.creation = topicCreation{notBefore: at.Now.Add(g.DurationSetting("streams.heartbeat.interval.ms"))}
 	if err != nil {

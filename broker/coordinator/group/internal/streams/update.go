@@ -28,7 +28,7 @@ import (
 type memberUpdate struct {
 	group *group
 	req   *kmsg.StreamsGroupHeartbeatRequest
-	out   *shard.Out
+	out   *shard.Output
 
 	// old is the member before the update, or nil if it is new. It has another id than member if a static
 	// member returns.
@@ -51,7 +51,7 @@ type memberUpdate struct {
 
 func (u *memberUpdate) isJoin() bool { return u.req.MemberEpoch == 0 }
 
-func (u *memberUpdate) run(r *wire.Request, at shard.Moment) error {
+func (u *memberUpdate) run(r *wire.Request, at shard.EventTime) error {
 	g := u.group
 	if err := u.resolveMember(); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (u *memberUpdate) run(r *wire.Request, at shard.Moment) error {
 
 // mayAssign reports whether the assignment interval allows a target assignment. A lone member does not wait for its first
 // tasks, nor a group for the effect of a changed setting.
-func (u *memberUpdate) mayAssign(at shard.Moment) bool {
+func (u *memberUpdate) mayAssign(at shard.EventTime) bool {
 	g := u.group
 	isAlone := len(g.members) == 0 || len(g.members) == 1 && u.old != nil
 	isReconfigured := !slices.Equal(u.epoch.configs, g.configs)

@@ -21,7 +21,7 @@ type Epochs struct {
 }
 
 // ValidateCommit requires version 9, the first with member epochs, from all but classic members.
-func (e Epochs) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) error {
+func (e Epochs) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.EventTime) error {
 	if _, isClassic, ok := e.Group.MemberEpoch(req.MemberID); req.Version < 9 && ok && !isClassic {
 		return wire.ErrOldCommit
 	}
@@ -30,7 +30,7 @@ func (e Epochs) ValidateCommit(req *kmsg.OffsetCommitRequest, at shard.Moment) e
 
 // ValidateTxnCommit also fences a removed member that has joined again within the assignment interval. That gets its
 // former epoch, so its delayed commit could otherwise overwrite that of a partition's next owner.
-func (e Epochs) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.Moment) error {
+func (e Epochs) ValidateTxnCommit(req *kmsg.OffsetCommitRequest, _ shard.EventTime) error {
 	err := e.validateMemberEpoch(req.MemberID, req.Generation)
 	if _, isClassic, ok := e.Group.MemberEpoch(req.MemberID); err == nil && ok && !isClassic && e.Group.MissedTarget(req.MemberID) {
 		return fmt.Errorf("%w: the member has had no assignment in epoch %d", wire.ErrStaleMemberEpoch, req.Generation)

@@ -63,7 +63,7 @@ func (q *Queue) nextProbe() clock.Instant {
 	return next
 }
 
-func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant, out *Out) {
+func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant, out *Output) {
 	p := &q.probe
 	p.running = 0
 	if res.Err != nil {
@@ -90,7 +90,7 @@ func (q *Queue) probeDone(r runningTask, res objstore.Result, now clock.Instant,
 }
 
 // probeFailed schedules the next probe. A mere outage does not put the ownership of the store in doubt.
-func (q *Queue) probeFailed(err error, started, now clock.Instant, out *Out) {
+func (q *Queue) probeFailed(err error, started, now clock.Instant, out *Output) {
 	p := &q.probe
 	p.backoff.fail(err, started, now)
 	p.due = p.backoff.resumeAt

@@ -24,11 +24,11 @@ const TransferBytes = 128 << 20
 // Cleanups have room for listings beside the objects that they read.
 var maxMemoryBytes = [objstore.Classes]int64{objstore.Download: TransferBytes, objstore.Upload: TransferBytes, objstore.Cleanup: TransferBytes + 32<<20}
 
-// Out is the output of a Queue.
-type Out struct {
-	Started  []Started
-	Finished []Finished
-	Lines    []component.Line
+// Output is the output of a Queue.
+type Output struct {
+	Started    []Started
+	Finished   []Finished
+	LogEntries []component.LogEntry
 }
 
 // Started is a task that the host must run.
@@ -102,7 +102,7 @@ func (q *Queue) SetTransferBytes(bytes int64) {
 	}
 }
 
-// Submit queues a task, which a later Poll starts. It appears in Out.Finished exactly once.
+// Submit queues a task, which a later Poll starts. It appears in Output.Finished exactly once.
 func (q *Queue) Submit(task objstore.Task) {
 	c := &q.classes[task.Class()]
 	c.waiting = append(c.waiting, task)
@@ -132,7 +132,7 @@ func (q *Queue) nextStart(class objstore.Class) clock.Instant {
 }
 
 // Poll starts the tasks that may run now.
-func (q *Queue) Poll(now clock.Instant, out *Out) {
+func (q *Queue) Poll(now clock.Instant, out *Output) {
 	if q.nextProbe() <= now {
 		q.probe.running = q.start(q.probe.task, q.probe.task, now, out)
 	}
@@ -150,7 +150,7 @@ func (q *Queue) Poll(now clock.Instant, out *Out) {
 }
 
 // start has the host execute run on behalf of task.
-func (q *Queue) start(task, run objstore.Task, now clock.Instant, out *Out) objstore.TaskID {
+func (q *Queue) start(task, run objstore.Task, now clock.Instant, out *Output) objstore.TaskID {
 	q.lastID++
 	q.running[q.lastID] = runningTask{task, now}
 	out.Started = append(out.Started, Started{q.lastID, run})
@@ -158,7 +158,7 @@ func (q *Queue) start(task, run objstore.Task, now clock.Instant, out *Out) objs
 }
 
 // Done takes the result of a started task.
-func (q *Queue) Done(res objstore.Result, now clock.Instant, out *Out) {
+func (q *Queue) Done(res objstore.Result, now clock.Instant, out *Output) {
 	r, ok := q.running[res.ID]
 	assert.That(ok, "objectqueue: result of a task that is not running")
 	delete(q.running, res.ID)
@@ -196,7 +196,7 @@ func (c *classQueue) done(r runningTask, res objstore.Result, now clock.Instant)
 const warningInterval = time.Minute
 
 // logHealth logs a failure of the store, or the recovery from a logged one.
-func (q *Queue) logHealth(err error, now clock.Instant, out *Out) {
+func (q *Queue) logHealth(err error, now clock.Instant, out *Output) {
 	mayWarn := q.lastWarning == clock.Never || now.Sub(q.lastWarning) >= warningInterval
 	switch {
 	case objstore.StoreFailed(err) && mayWarn:
@@ -205,10 +205,10 @@ func (q *Queue) logHealth(err error, now clock.Instant, out *Out) {
 		if objstore.Retriable(err) {
 			level = slog.LevelWarn
 		}
-		out.Lines = append(out.Lines, component.Line{Level: level, Text: "object store request failed; retrying",
+		out.LogEntries = append(out.LogEntries, component.LogEntry{Level: level, Text: "object store request failed; retrying",
 			Attrs: []slog.Attr{slog.String("err", err.Error())}})
 	case q.warned && q.Status(now).Err == nil:
 		q.warned = false
-		out.Lines = append(out.Lines, component.Line{Level: slog.LevelInfo, Text: "object store has recovered"})
+		out.LogEntries = append(out.LogEntries, component.LogEntry{Level: slog.LevelInfo, Text: "object store has recovered"})
 	}
 }

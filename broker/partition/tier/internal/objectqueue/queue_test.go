@@ -34,7 +34,7 @@ type harness struct {
 	queue *Queue
 	store *simstore.Store
 	now   clock.Instant
-	out   Out
+	out   Output
 }
 
 func newHarness() *harness {
@@ -138,12 +138,12 @@ func TestOutage(t *testing.T) {
 	}
 	h.runFor(outage-time.Second, retryAtOnce)
 	s := h.queue.Status(h.now)
-	if !errors.Is(s.Err, objstore.ErrUnavailable) || s.FailingFor != outage-time.Second || s.Traffic.Deletes > 60 || len(h.out.Lines) != 2 {
-		t.Errorf("during the outage: status %+v, log %v", s, h.out.Lines)
+	if !errors.Is(s.Err, objstore.ErrUnavailable) || s.FailingFor != outage-time.Second || s.Traffic.Deletes > 60 || len(h.out.LogEntries) != 2 {
+		t.Errorf("during the outage: status %+v, log %v", s, h.out.LogEntries)
 	}
 	h.runFor(time.Second+maxBackoff, retryAtOnce)
-	if s := h.queue.Status(h.now); s.Err != nil || len(h.out.Finished) != 10 || !strings.Contains(h.out.Lines[len(h.out.Lines)-1].Text, "recovered") {
-		t.Errorf("after the outage: status %+v, log %v", s, h.out.Lines)
+	if s := h.queue.Status(h.now); s.Err != nil || len(h.out.Finished) != 10 || !strings.Contains(h.out.LogEntries[len(h.out.LogEntries)-1].Text, "recovered") {
+		t.Errorf("after the outage: status %+v, log %v", s, h.out.LogEntries)
 	}
 }
 

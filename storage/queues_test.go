@@ -22,10 +22,10 @@ func TestLanesRunSideBySide(t *testing.T) {
 	st, _, err := storage.Open(vfs.OS(dir), cfg)
 	must(t, err)
 	id := storage.LogID{Topic: [16]byte{1}}
-	var lanes sync.WaitGroup
-	lane := func(f func()) { lanes.Add(1); go func() { defer lanes.Done(); f() }() }
+	var queues sync.WaitGroup
+	queueKind := func(f func()) { queues.Add(1); go func() { defer queues.Done(); f() }() }
 	views, begun := make(chan storage.View, 64), make(chan bool, 64)
-	lane(func() {
+	queueKind(func() {
 		end := record.Offset(0)
 		for i := range 300 {
 			w := storage.Write{Log: id, SegmentBytes: 20000, AppendTime: record.NoTimestamp, PageCache: i%2 == 0}
@@ -58,14 +58,14 @@ func TestLanesRunSideBySide(t *testing.T) {
 		close(views)
 		close(begun)
 	})
-	lane(func() {
+	queueKind(func() {
 		for range begun {
 			if err := st.FinishCheckpoint(); err != nil {
 				t.Error(err)
 			}
 		}
 	})
-	lane(func() {
+	queueKind(func() {
 		for i := range 50 {
 			if err := st.SaveQuorum([][]byte{{byte(i)}}, i%10 == 9); err != nil {
 				t.Error(err)
@@ -73,13 +73,13 @@ func TestLanesRunSideBySide(t *testing.T) {
 		}
 	})
 	for range 2 {
-		lane(func() {
+		queueKind(func() {
 			for v := range views {
 				readSome(t, v)
 			}
 		})
 	}
-	lanes.Wait()
+	queues.Wait()
 	must(t, st.Close(nil))
 	found, err := storage.Check(vfs.OS(dir))
 	if err != nil || len(found) > 0 {

@@ -4,9 +4,9 @@ import "github.com/pawlbroker/pawl/broker/partition/internal/local"
 
 // The types that the table shares with its components. Package internal/local documents their fields.
 type (
-	Out          = local.Out          // the effects of a call to the Table, which the node carries out
-	Moment       = local.Moment       // the time of an event
-	Line         = local.Line         // a log message
+	Output       = local.Output       // the effects of a call to the Table, which the node carries out
+	EventTime    = local.EventTime    // the time of an event
+	LogEntry     = local.LogEntry     // a log message
 	Reply        = local.Reply        // a response with its recipient
 	AppendResult = local.AppendResult // the outcome of a LocalAppend
 	ReadResult   = local.ReadResult   // the outcome of a LocalRead

@@ -125,7 +125,7 @@ func TestSelfFencingRisksNoAcknowledgedRecord(t *testing.T) {
 			s.stall()
 			c.arrange(s)
 			s.waitWithLease(selfFencingTime)
-			if got := s.table.Unreachable(); got != c.fences {
+			if got := s.table.ShouldSelfFence(); got != c.fences {
 				t.Errorf("the broker fences itself: %t", got)
 			}
 		})
@@ -135,11 +135,11 @@ func TestSelfFencingRisksNoAcknowledgedRecord(t *testing.T) {
 func TestSelfFencingNeedsALeaseOnlyToBegin(t *testing.T) {
 	s := newAmongPeers(t)
 	s.stall()
-	if s.wait(selfFencingTime.Milliseconds()); s.table.Unreachable() {
+	if s.wait(selfFencingTime.Milliseconds()); s.table.ShouldSelfFence() {
 		t.Fatal("the broker fences itself without having heard from the controller")
 	}
 	s.waitWithLease(time.Second)
-	if s.wait(selfFencingTime.Milliseconds()); !s.table.Unreachable() {
+	if s.wait(selfFencingTime.Milliseconds()); !s.table.ShouldSelfFence() {
 		t.Error("the handover has ended with the lease")
 	}
 }
@@ -152,8 +152,8 @@ func TestAcksOneIsRejectedWhileTheBrokerMayBeFenced(t *testing.T) {
 	}{
 		"during the handover":    {func(*single) {}, "t", errSelfFencing},
 		"after a pause":          {func(s *single) { s.at.Now = s.at.Now.Add(selfFencingTime) }, "t", errSelfFencing},
-		"after the handover":     {func(s *single) { s.renewLease(); s.table.AbandonHandover() }, "t", errSelfFencing},
-		"with a later lease":     {func(s *single) { s.table.AbandonHandover(); s.renewLease() }, "t", nil},
+		"after the handover":     {func(s *single) { s.renewLease(); s.table.CancelSelfFence() }, "t", errSelfFencing},
+		"with a later lease":     {func(s *single) { s.table.CancelSelfFence(); s.renewLease() }, "t", nil},
 		"without other replicas": {func(*single) {}, "u", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,7 +202,7 @@ func TestOnlyNewerMetadataTellsAPeerThatItIsFenced(t *testing.T) {
 			s.at.Now = s.table.catalog.LeaseEnd
 		}
 		notice := &wire.LeaderCheck{Node: c.sender, SentAt: int64(s.table.catalog.Image.Offset()) - c.behind}
-		var out Out
+		var out Output
 		s.table.Handle(wire.Caller{}, &wire.Request{Body: notice, Peer: c.sender}, s.at, &out)
 		if replies := len(out.Checks) > 0; replies != c.replies {
 			t.Errorf("%+v: replies: %t", c, replies)

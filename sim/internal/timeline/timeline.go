@@ -12,12 +12,12 @@ import (
 	"github.com/pawlbroker/pawl/storage"
 )
 
-// Film is the timeline of one run. Entries refer to each other by their indexes in these
+// Timeline is the timeline of one run. Entries refer to each other by their indexes in these
 // lists. Hosts lists the nodes first and then the client machines. The lists are appended
 // to in time order, and an entry changes only to record how it ended.
 //
 // film.js in package report reads its JSON form.
-type Film struct {
+type Timeline struct {
 	Seed  uint64   `json:"seed"`
 	Nodes int      `json:"nodes"`
 	Hosts []string `json:"hosts"`
@@ -36,12 +36,12 @@ type Film struct {
 	Verdict    Verdict         `json:"verdict"`
 	Run        Run             `json:"run,omitzero"`
 	// Separate is the timeline of another cluster of the run, such as a script's, if the run failed there.
-	Separate *Film `json:"-"`
+	Separate *Timeline `json:"-"`
 }
 
 // Run describes the configuration and the phases of a run. It is set when the run has ended.
 type Run struct {
-	// Cluster says which cluster a Film.Separate shows, as in "a script's cluster".
+	// Cluster says which cluster a Timeline.Separate shows, as in "a script's cluster".
 	Cluster string `json:"cluster,omitempty"`
 	// Settings is the text form of the run's configuration, of which the next three fields are a part.
 	Settings    string `json:"settings"`
@@ -129,7 +129,7 @@ type Replica struct {
 	HighWatermark int64  `json:"highWatermark,omitempty"`
 	OnDisk        int64  `json:"onDisk,omitempty"` // end of the synced records
 	LogEnd        int64  `json:"logEnd"`
-	Damage        string `json:"damage,omitempty"` // the error that took the log offline
+	Corruption    string `json:"damage,omitempty"` // the error that took the log offline
 	Cause         Cause  `json:"cause,omitempty"`
 	// LastEpochs ends with the log's latest leader epochs. Unused entries are zero.
 	LastEpochs [4]storage.EpochStart `json:"-"`
@@ -209,7 +209,7 @@ type Operation struct {
 	Until     clock.Instant `json:"until,omitempty"` // when it returned or the client gave up
 	Outcome   string        `json:"outcome,omitempty"`
 	Text      string        `json:"text"`
-	// Messages holds the indexes of its requests and responses in Film.Messages.
+	// Messages holds the indexes of its requests and responses in Timeline.Messages.
 	Messages []int `json:"messages,omitempty"`
 	// Order is the number, from 1, of the window in which the operation was checked, or 0 if it is in none. A
 	// window is a part of the history that the linearizability checker checks separately.

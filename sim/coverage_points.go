@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-//go:embed marks.txt
+//go:embed coverage_points.txt
 var marksText string
 
-// Mark is a coverage point: a rare code path that calls assert.Reached. A long sweep of seeds
+// CoveragePoint is a coverage point: a rare code path that calls assert.Reached. A long sweep of seeds
 // must reach each one, unless Beyond or Rare exempts it.
-type Mark struct {
+type CoveragePoint struct {
 	Name string
 	// Beyond, if not empty, is the reason why no simulated run can reach the point.
 	Beyond string
@@ -19,10 +19,10 @@ type Mark struct {
 	Rare string
 }
 
-// Marks returns the coverage points listed in marks.txt. Each line there is "name", "name |
+// CoveragePoints returns the coverage points listed in coverage_points.txt. Each line there is "name", "name |
 // reason" or "name | rare: reason".
-func Marks() []Mark {
-	var out []Mark
+func CoveragePoints() []CoveragePoint {
+	var out []CoveragePoint
 	for line := range strings.Lines(marksText) {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
@@ -30,10 +30,10 @@ func Marks() []Mark {
 		}
 		name, reason, _ := strings.Cut(line, " | ")
 		if rareReason, isRare := strings.CutPrefix(reason, "rare: "); isRare {
-			out = append(out, Mark{Name: name, Rare: rareReason})
+			out = append(out, CoveragePoint{Name: name, Rare: rareReason})
 			continue
 		}
-		out = append(out, Mark{Name: name, Beyond: reason})
+		out = append(out, CoveragePoint{Name: name, Beyond: reason})
 	}
 	return out
 }

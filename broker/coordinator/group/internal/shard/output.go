@@ -8,12 +8,12 @@ import (
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
-// Out collects the effects of a call. The caller must not send a reply until every record
-// produced before it, in this Out or an earlier one, has committed.
-type Out struct {
-	Records []Record
-	Replies []wire.Reply
-	Lines   []Line
+// Output collects the effects of a call. The caller must not send a reply until every record
+// produced before it, in this Output or an earlier one, has committed.
+type Output struct {
+	Records    []Record
+	Replies    []wire.Reply
+	LogEntries []LogEntry
 	// Transactional batches follow Records, and are replayed by ReplayTransactional.
 	Transactional []TxnRecords
 
@@ -22,30 +22,30 @@ type Out struct {
 	onCommit  []Operation // run once Records have committed
 }
 
-// Line is a log message.
-type Line = component.Line
+// LogEntry is a log message.
+type LogEntry = component.LogEntry
 
-func (o *Out) Reply(c wire.Caller, body wire.Body) {
+func (o *Output) Reply(c wire.Caller, body wire.Body) {
 	o.Replies = append(o.Replies, wire.Reply{Caller: c, Response: wire.Response{Body: body}})
 }
 
-// Operation is a callback that runs like a method of the shard, with an Out of its own. It never runs after
+// Operation is a callback that runs like a method of the shard, with an Output of its own. It never runs after
 // the shard has been unloaded.
-type Operation func(at Moment, out *Out)
+type Operation func(at EventTime, out *Output)
 
 // Fire makes an operation a timer. It runs as a follow-up, and so sees the records of earlier timers.
-func (op Operation) Fire(_ Moment, out *Out) { out.FollowUp(op) }
+func (op Operation) Fire(_ EventTime, out *Output) { out.FollowUp(op) }
 
 // Call is a request to a broker, which may be this one. It is sent at once, and not retried.
 type Call struct {
 	To      metadata.NodeID
 	Request kmsg.Request
 	// Done receives either the response or an error.
-	Done func(resp kmsg.Response, err error, at Moment, out *Out)
+	Done func(resp kmsg.Response, err error, at EventTime, out *Output)
 }
 
 // AfterReplay runs op once the records in o have been replayed.
-func (o *Out) AfterReplay(op Operation, at Moment) {
+func (o *Output) AfterReplay(op Operation, at EventTime) {
 	if len(o.Records) == 0 {
 		op(at, o)
 	} else {
@@ -54,18 +54,18 @@ func (o *Out) AfterReplay(op Operation, at Moment) {
 }
 
 // AfterCommit runs op once the records in o have committed. There must be at least one.
-func (o *Out) AfterCommit(op Operation) { o.onCommit = append(o.onCommit, op) }
+func (o *Output) AfterCommit(op Operation) { o.onCommit = append(o.onCommit, op) }
 
 // FollowUp runs op as a separate operation, once the records before it have been replayed.
-func (o *Out) FollowUp(op Operation) { o.followUps = append(o.followUps, op) }
+func (o *Output) FollowUp(op Operation) { o.followUps = append(o.followUps, op) }
 
 // FollowUps returns the operations that are to run once the records in o have been replayed.
-func (o *Out) FollowUps() []Operation { return o.followUps }
+func (o *Output) FollowUps() []Operation { return o.followUps }
 
 // Call sends a request to a broker.
-func (o *Out) Call(to metadata.NodeID, request kmsg.Request, done func(kmsg.Response, error, Moment, *Out)) {
+func (o *Output) Call(to metadata.NodeID, request kmsg.Request, done func(kmsg.Response, error, EventTime, *Output)) {
 	o.calls = append(o.calls, Call{to, request, done})
 }
 
 // Calls returns the requests to send.
-func (o *Out) Calls() []Call { return o.calls }
+func (o *Output) Calls() []Call { return o.calls }

@@ -18,7 +18,7 @@ import (
 func (c *cluster) raiseFalseAlarms() {
 	table := c.nodes[1].table
 	for range 3 {
-		table.ReadFailed(clusterLog, syscall.EIO, c.at, &Out{})
+		table.ReadFailed(clusterLog, syscall.EIO, c.at, &Output{})
 		c.script("pass ms=500\nrun\npass ms=500")
 		if err := table.catalog.Partition(clusterLog).OfflineErr; err != nil {
 			c.t.Fatalf("offline after a false alarm: %v", err)
@@ -37,7 +37,7 @@ func TestAReadThatFailsIsDamageWhereOthersAreInSync(t *testing.T) {
 		{[]metadata.NodeID{1, 2}, syscall.EIO, true},
 		{[]metadata.NodeID{1}, syscall.EIO, false},
 		{[]metadata.NodeID{1, 2}, syscall.EMFILE, false},
-		{[]metadata.NodeID{1}, &storage.DamageError{File: "f", What: "rot"}, true},
+		{[]metadata.NodeID{1}, &storage.CorruptionError{File: "f", What: "rot"}, true},
 	} {
 		t.Run(fmt.Sprint(c.isr, c.err), func(t *testing.T) {
 			cl := newCluster(t)
@@ -45,17 +45,17 @@ func TestAReadThatFailsIsDamageWhereOthersAreInSync(t *testing.T) {
 			cl.setImage(cl.nodes[1], metadata.Partition{Replicas: []metadata.NodeID{1, 2}, ISR: c.isr, Leader: 1})
 			cl.raiseFalseAlarms()
 			table := cl.nodes[1].table
-			var out Out
+			var out Output
 			table.ReadFailed(clusterLog, &storage.RegionError{Region: storage.Region{Log: clusterLog}, Err: c.err}, cl.at, &out)
 			if damage := table.catalog.Partition(clusterLog).OfflineErr; c.damaged != errors.Is(damage, c.err) {
 				t.Errorf("damage %v", damage)
 			}
-			if c.damaged != slices.Contains(out.Damaged, wire.DamagedLog{Topic: clusterTopic.ID}) || len(out.Lines) != 1 {
-				t.Errorf("damaged %v, %d lines", out.Damaged, len(out.Lines))
+			if c.damaged != slices.Contains(out.Corrupt, wire.CorruptLog{Topic: clusterTopic.ID}) || len(out.LogEntries) != 1 {
+				t.Errorf("damaged %v, %d lines", out.Corrupt, len(out.LogEntries))
 			}
 			table.ReadFailed(storage.LogID{Partition: 9}, c.err, cl.at, &out) // of a log that is gone
-			if len(out.Lines) != 1 {
-				t.Errorf("a line of a log that is not here: %v", out.Lines)
+			if len(out.LogEntries) != 1 {
+				t.Errorf("a line of a log that is not here: %v", out.LogEntries)
 			}
 		})
 	}
@@ -71,7 +71,7 @@ func TestAReadOfWhatIsGoneIsNoFailure(t *testing.T) {
 	s.open("t", nil, s.start())
 	s.fetch(0, 0, 1, 1<<20, 1<<20, "t")
 	s.sb.Reset()
-	var out Out
+	var out Output
 	s.table.Done(job.Result{Job: s.queue[0], Err: fmt.Errorf("read: %w", storage.ErrGone)}, s.at, &out)
 	s.act(out)
 	if want := "reply to 2: fetch error=0 [error=6 hw=-1 start=-1 batches=none]\n"; s.sb.String() != want {
@@ -104,11 +104,11 @@ run node=2
 		if !ok {
 			t.Fatalf("it is to %v", n.queue[0])
 		}
-		var out Out
+		var out Output
 		cut.Replay = c.replay
 		n.table.Done(job.Result{Job: cut, View: n.table.catalog.Partition(clusterLog).View, Err: fmt.Errorf("%w: %w", storage.ErrUnread, syscall.EIO)}, cl.at, &out)
-		if p := n.table.catalog.Partition(clusterLog); p.OfflineErr == nil || len(out.Damaged) != 1 {
-			t.Errorf("%+v: damage %v, of which %d are told", c, p.OfflineErr, len(out.Damaged))
+		if p := n.table.catalog.Partition(clusterLog); p.OfflineErr == nil || len(out.Corrupt) != 1 {
+			t.Errorf("%+v: damage %v, of which %d are told", c, p.OfflineErr, len(out.Corrupt))
 		}
 	}
 }
@@ -135,7 +135,7 @@ func TestReadErrorsKeepALogOfflineOnlyIfOthersCanTakeOver(t *testing.T) {
 		setState := func(s state) {
 			cl.setImage(n, metadata.Partition{Replicas: []metadata.NodeID{1, 2, 3}, ISR: s.isr, Leader: 1, Quorum: s.quorum})
 		}
-		failRead := func() { n.table.ReadFailed(clusterLog, syscall.EIO, cl.at, &Out{}) }
+		failRead := func() { n.table.ReadFailed(clusterLog, syscall.EIO, cl.at, &Output{}) }
 		inspect := func() { cl.script("pass ms=500\nrun\npass ms=500") }
 
 		setState(before)

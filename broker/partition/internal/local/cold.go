@@ -10,9 +10,9 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// RareState holds the fields that most partitions never need. It is allocated on first use, which keeps an
+// ColdState holds the fields that most partitions never need. It is allocated on first use, which keeps an
 // idle partition small.
-type RareState struct {
+type ColdState struct {
 	RequiredStart     record.Offset        // the log start offset that a follower must reach before it appends more
 	FetchAfterReset   *DeferredFetch       // a fetch response to append once the log has been reset
 	AwaitsDisk        bool                 // the follower asks for no more records until its disk has caught up
@@ -63,12 +63,12 @@ type RareState struct {
 	CompactFreeBytes int64
 }
 
-// EnsureRare returns the partition's RareState, and allocates it if necessary.
-func (p *Partition) EnsureRare() *RareState {
-	if p.Rare == nil {
-		p.Rare = &RareState{}
+// EnsureCold returns the partition's ColdState, and allocates it if necessary.
+func (p *Partition) EnsureCold() *ColdState {
+	if p.Cold == nil {
+		p.Cold = &ColdState{}
 	}
-	return p.Rare
+	return p.Cold
 }
 
 // DeferredFetch is a fetch response that waits for a reset, with its leader epoch.
@@ -78,7 +78,7 @@ type DeferredFetch struct {
 }
 
 // IsRemoved reports whether the replica is open only to keep its records.
-func (p *Partition) IsRemoved() bool { return p.Rare != nil && p.Rare.Removed }
+func (p *Partition) IsRemoved() bool { return p.Cold != nil && p.Cold.Removed }
 
 // A RetainedRange is the offsets [From, To) of committed records that a follower has and its leader lacks.
 type RetainedRange struct {
@@ -88,10 +88,10 @@ type RetainedRange struct {
 
 // RetainedRange returns the committed records that this replica has and its present leader lacks, or nil.
 func (p *Partition) RetainedRange() *RetainedRange {
-	if p.Rare == nil || p.Rare.Retained == nil || p.Rare.Retained.Epoch != p.Replica.Epoch() {
+	if p.Cold == nil || p.Cold.Retained == nil || p.Cold.Retained.Epoch != p.Replica.Epoch() {
 		return nil
 	}
-	return p.Rare.Retained
+	return p.Cold.Retained
 }
 
 // String names the offsets for an operator.
@@ -109,10 +109,10 @@ type DoubtfulTail struct {
 
 // DoubtfulTail returns the doubtful records that this replica has and its present leader lacks, or nil.
 func (p *Partition) DoubtfulTail() *DoubtfulTail {
-	if p.Rare == nil || p.Rare.Tail == nil || p.Rare.Tail.Epoch != p.Replica.Epoch() {
+	if p.Cold == nil || p.Cold.Tail == nil || p.Cold.Tail.Epoch != p.Replica.Epoch() {
 		return nil
 	}
-	return p.Rare.Tail
+	return p.Cold.Tail
 }
 
 // LeaderConfirmations is what a partition's replicas have confirmed in one leader epoch.
@@ -125,16 +125,16 @@ type LeaderConfirmations struct {
 
 // Suspended reports whether the leader of the current epoch is suspended.
 func (p *Partition) Suspended() bool {
-	return p.Rare != nil && p.Rare.confirmations != nil && p.Confirmations().Suspended
+	return p.Cold != nil && p.Cold.confirmations != nil && p.Confirmations().Suspended
 }
 
 // Confirmations returns the confirmations of the current leader epoch. It discards those of an earlier one.
 func (p *Partition) Confirmations() *LeaderConfirmations {
-	rare := p.EnsureRare()
-	if rare.confirmations == nil || rare.confirmations.epoch != p.Replica.Epoch() {
-		rare.confirmations = &LeaderConfirmations{epoch: p.Replica.Epoch(), ConfirmedAt: map[metadata.NodeID]clock.Instant{}, TimedOutAt: -1}
+	cold := p.EnsureCold()
+	if cold.confirmations == nil || cold.confirmations.epoch != p.Replica.Epoch() {
+		cold.confirmations = &LeaderConfirmations{epoch: p.Replica.Epoch(), ConfirmedAt: map[metadata.NodeID]clock.Instant{}, TimedOutAt: -1}
 	}
-	return rare.confirmations
+	return cold.confirmations
 }
 
 // LeaderHold is the decision whether to hold the leader of an epoch. The last two fields are those of tier.LocalLog.
@@ -184,10 +184,10 @@ func (c *ReplicaCopy) Yields(offset, highWatermark record.Offset) bool {
 
 // CopyTo returns the partition's copy to a follower, or nil.
 func (p *Partition) CopyTo(follower metadata.NodeID) *ReplicaCopy {
-	if p.Rare == nil {
+	if p.Cold == nil {
 		return nil
 	}
-	for _, c := range p.Rare.Copies {
+	for _, c := range p.Cold.Copies {
 		if c.Follower == follower {
 			return c
 		}

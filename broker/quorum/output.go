@@ -1,9 +1,9 @@
 package quorum
 
-// Out collects the effects of a call to a Quorum, which does no I/O itself. The caller acts on the fields in order,
+// Output collects the effects of a call to a Quorum, which does no I/O itself. The caller acts on the fields in order,
 // and resets it. A Ticket identifies one of the caller's proposals or reads. Each proposal ends up in exactly one of
 // Committed, Lost and Unknown.
-type Out struct {
+type Output struct {
 	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *Save
 	// Restore replaces all state applied so far.

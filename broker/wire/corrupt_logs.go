@@ -6,8 +6,8 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-// DamagedLog identifies a log that has lost acknowledged records.
-type DamagedLog struct {
+// CorruptLog identifies a log that has lost acknowledged records.
+type CorruptLog struct {
 	Topic metadata.TopicID
 	Index int32 // the partition
 	// Epoch is the partition epoch that the node knew when it found the loss. The replica
@@ -17,12 +17,12 @@ type DamagedLog struct {
 	Epoch metadata.PartitionEpoch
 }
 
-// damagedSize is the encoded size of a DamagedLog: topic id, partition index and epoch.
-const damagedSize = 16 + 4 + 4
+// corruptLogSize is the encoded size of a CorruptLog: topic id, partition index and epoch.
+const corruptLogSize = 16 + 4 + 4
 
-// EncodeDamaged encodes logs as the value of TagDamaged.
-func EncodeDamaged(logs []DamagedLog) []byte {
-	b := make([]byte, 0, len(logs)*damagedSize)
+// EncodeCorrupt encodes logs as the value of TagCorrupt.
+func EncodeCorrupt(logs []CorruptLog) []byte {
+	b := make([]byte, 0, len(logs)*corruptLogSize)
 	for _, d := range logs {
 		b = append(b, d.Topic[:]...)
 		b = binary.BigEndian.AppendUint32(b, uint32(d.Index))
@@ -31,14 +31,14 @@ func EncodeDamaged(logs []DamagedLog) []byte {
 	return b
 }
 
-// DecodeDamaged is the inverse of EncodeDamaged. It reports false if b is malformed.
-func DecodeDamaged(b []byte) ([]DamagedLog, bool) {
-	if len(b)%damagedSize != 0 {
+// DecodeCorrupt is the inverse of EncodeCorrupt. It reports false if b is malformed.
+func DecodeCorrupt(b []byte) ([]CorruptLog, bool) {
+	if len(b)%corruptLogSize != 0 {
 		return nil, false
 	}
-	logs := make([]DamagedLog, 0, len(b)/damagedSize)
-	for ; len(b) > 0; b = b[damagedSize:] {
-		logs = append(logs, DamagedLog{
+	logs := make([]CorruptLog, 0, len(b)/corruptLogSize)
+	for ; len(b) > 0; b = b[corruptLogSize:] {
+		logs = append(logs, CorruptLog{
 			Topic: metadata.TopicID(b[:16]),
 			Index: int32(binary.BigEndian.Uint32(b[16:])),
 			Epoch: metadata.PartitionEpoch(binary.BigEndian.Uint32(b[20:])),

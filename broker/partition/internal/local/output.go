@@ -11,11 +11,11 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Out collects the effects of a call to the Table, which does no I/O itself. The node carries them out.
-type Out struct {
-	Jobs    []job.Job
-	Replies []Reply
-	Lines   []Line
+// Output collects the effects of a call to the Table, which does no I/O itself. The node carries them out.
+type Output struct {
+	Jobs       []job.Job
+	Replies    []Reply
+	LogEntries []LogEntry
 	// Released has the pending Produce requests whose bytes are no longer needed. It
 	// takes effect before Replies.
 	Released []wire.Caller
@@ -32,7 +32,7 @@ type Out struct {
 	Progress []ProgressTo      // this follower's synced offsets, for their leaders
 	Checks   []Check           // messages with which replicas confirm that a broker still leads
 	Repairs  []RepairTo        // messages with which replicas repair a corrupt log
-	Damaged  []wire.DamagedLog // corrupt logs, which can neither lead nor be in sync
+	Corrupt  []wire.CorruptLog // corrupt logs, which can neither lead nor be in sync
 	// Unavailable has the partitions of internal topics that are newly offline or suspended. Another broker
 	// may lead them before this one's lease ends, so their coordinators must stop serving.
 	Unavailable []Unavailable
@@ -45,14 +45,14 @@ type Out struct {
 	VerifiedLogs []byte
 }
 
-// Unavailable names a partition in Out.Unavailable.
+// Unavailable names a partition in Output.Unavailable.
 type Unavailable struct {
 	Topic     string
 	Partition int32
 }
 
 // ReportUnavailable adds p to out.Unavailable if it belongs to an internal topic.
-func (p *Partition) ReportUnavailable(out *Out) {
+func (p *Partition) ReportUnavailable(out *Output) {
 	if metadata.IsInternal(p.Topic.Name) {
 		out.Unavailable = append(out.Unavailable, Unavailable{p.Topic.Name, p.Index})
 	}
@@ -61,8 +61,8 @@ func (p *Partition) ReportUnavailable(out *Out) {
 // Reply is a response with its recipient.
 type Reply = wire.Reply
 
-// Line is a log message.
-type Line = component.Line
+// LogEntry is a log message.
+type LogEntry = component.LogEntry
 
 // AppendResult is the outcome of a LocalAppend.
 type AppendResult struct {

@@ -21,9 +21,9 @@ func testConfig(voters ...quorum.NodeID) Config {
 	return c
 }
 
-func open(t *testing.T, voters ...quorum.NodeID) (*Office, *Out) {
+func open(t *testing.T, voters ...quorum.NodeID) (*Runtime, *Output) {
 	t.Helper()
-	out := new(Out)
+	out := new(Output)
 	o, err := New(testConfig(voters...), rand.New(rand.NewPCG(1, 2)), nil, out)
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func open(t *testing.T, voters ...quorum.NodeID) (*Office, *Out) {
 	return o, out
 }
 
-func sync(o *Office, out *Out) {
+func sync(o *Runtime, out *Output) {
 	for out.Save != nil {
 		out.Save = nil
 		o.Saved(0, out)
@@ -55,7 +55,7 @@ func register() *kmsg.BrokerRegistrationRequest {
 func TestResponseWaitsForCommit(t *testing.T) {
 	o, out := open(t, 1)
 	sync(o, out)
-	*out = Out{}
+	*out = Output{}
 	o.Request(wire.Caller{Conn: 1}, &wire.Request{Body: register(), Peer: 1}, controller.View{}, 0, 0, out)
 	if len(out.Replies) != 0 {
 		t.Fatalf("answered before it is durable: %+v", out.Replies[0].Response.Body)
@@ -79,7 +79,7 @@ func TestHeartbeatResponseHasReadIndex(t *testing.T) {
 	o.Request(wire.Caller{}, &wire.Request{Body: register(), Peer: 1}, controller.View{}, 0, 0, out)
 	sync(o, out)
 	b, _ := o.Log().Image().Broker(1)
-	*out = Out{}
+	*out = Output{}
 	beat := kmsg.NewPtrBrokerHeartbeatRequest()
 	beat.Version, beat.BrokerID, beat.BrokerEpoch, beat.CurrentMetadataOffset = 1, 1, int64(b.Epoch), int64(o.Log().Applied())
 	o.Request(wire.Caller{}, &wire.Request{Body: beat, Peer: 1}, controller.View{}, 0, 0, out)
@@ -96,18 +96,18 @@ func TestHeartbeatResponseHasReadIndex(t *testing.T) {
 // A heartbeat response grants a lease, so a controller that cannot confirm its leadership must
 // not send one.
 func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
-	seats, cut := map[quorum.NodeID]*Office{}, false
+	seats, cut := map[quorum.NodeID]*Runtime{}, false
 	now := clock.Instant(0)
-	out := Out{}
+	out := Output{}
 	// deliver has everything saved and every message arrive.
-	var deliver func(from quorum.NodeID, got *Out)
-	deliver = func(from quorum.NodeID, got *Out) {
+	var deliver func(from quorum.NodeID, got *Output)
+	deliver = func(from quorum.NodeID, got *Output) {
 		sync(seats[from], got)
 		messages := got.Messages
 		out.Replies, got.Messages = append(out.Replies, got.Replies...), nil
 		for _, m := range messages {
 			if to := seats[m.To]; to != nil && !cut {
-				var next Out
+				var next Output
 				to.Received(&wire.QuorumMessages{From: metadata.NodeID(from), Messages: [][]byte{m.Marshal()}}, now, &next)
 				deliver(m.To, &next)
 			}
@@ -116,7 +116,7 @@ func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
 	for id := quorum.NodeID(1); id <= 3; id++ {
 		c := testConfig(1, 2, 3)
 		c.Node, c.Quorum.ID, c.Controller.Node = metadata.NodeID(id), id, metadata.NodeID(id)
-		o, err := New(c, rand.New(rand.NewPCG(uint64(id), 2)), nil, &Out{})
+		o, err := New(c, rand.New(rand.NewPCG(uint64(id), 2)), nil, &Output{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +127,7 @@ func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
 		now = min(seats[1].NextWake(), seats[2].NextWake(), seats[3].NextWake())
 		for id := quorum.NodeID(1); id <= 3; id++ {
 			if seats[id].NextWake() <= now {
-				var next Out
+				var next Output
 				seats[id].Wake(now, &next)
 				deliver(id, &next)
 			}
@@ -143,7 +143,7 @@ func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
 		turn()
 	}
 	ask := func(body kmsg.Request) {
-		var got Out
+		var got Output
 		seats[leader].Request(wire.Caller{}, &wire.Request{Body: body, Peer: 1}, controller.View{}, now, 0, &got)
 		deliver(leader, &got)
 	}
@@ -185,7 +185,7 @@ func TestResponseWithoutRecordsConfirmsLeadership(t *testing.T) {
 	// Without confirmation nothing was applied, so the request may be retried on the next
 	// controller.
 	out.Replies, cut = nil, true
-	var got Out
+	var got Output
 	seats[leader].Request(wire.Caller{}, &wire.Request{Body: gone, Peer: 2, Forwarded: true}, controller.View{}, now, 0, &got)
 	deliver(leader, &got)
 	for i := 0; i < 1000 && len(out.Replies) == 0; i++ {
@@ -218,7 +218,7 @@ func TestARequestWaitsNoLongerForAMajorityThanItSays(t *testing.T) {
 	sync(o, out)
 	o.Request(wire.Caller{}, &wire.Request{Body: register(), Peer: 1}, controller.View{}, 0, 0, out)
 	sync(o, out)
-	*out = Out{}
+	*out = Output{}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis, create.Topics = 7, 300, []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
 	o.Request(wire.Caller{}, &wire.Request{Body: create, Peer: wire.NoPeer}, controller.View{}, 0, 0, out)
@@ -240,7 +240,7 @@ func TestARequestWaitsNoLongerForAMajorityThanItSays(t *testing.T) {
 
 func TestAnotherNodeIsTheController(t *testing.T) {
 	o, out := open(t, 1, 2, 3)
-	*out = Out{}
+	*out = Output{}
 	for _, c := range []struct {
 		name string
 		req  wire.Request
@@ -257,6 +257,6 @@ func TestAnotherNodeIsTheController(t *testing.T) {
 		if len(out.Replies) != 1 || !c.ok(out.Replies[0].Response) {
 			t.Errorf("%s: %+v", c.name, out.Replies)
 		}
-		*out = Out{}
+		*out = Output{}
 	}
 }

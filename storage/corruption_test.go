@@ -78,14 +78,14 @@ func (s *scenario) append(t *testing.T, id storage.LogID, bytes, batches int) {
 
 // readAll reads a log from start to end, skipping what is refused. It reports
 // what was read and the damage that was met.
-func readAll(t *testing.T, v storage.View, want []byte) (damage []*storage.DamageError) {
+func readAll(t *testing.T, v storage.View, want []byte) (damage []*storage.CorruptionError) {
 	t.Helper()
 	pos := 0
 	for len(want[pos:]) > 0 {
 		b, _, err := record.Peek(want[pos:])
 		must(t, err)
 		reg, err := v.Read(b.BaseOffset(), v.End(), 1)
-		var d *storage.DamageError
+		var d *storage.CorruptionError
 		switch {
 		case errors.As(err, &d):
 			damage = append(damage, d)
@@ -109,7 +109,7 @@ func readAll(t *testing.T, v storage.View, want []byte) (damage []*storage.Damag
 func (s *scenario) verdict(t *testing.T, file string, lossy bool) (noticed bool) {
 	t.Helper()
 	st, rec, err := storage.Open(s.disk, s.cfg)
-	var d *storage.DamageError
+	var d *storage.CorruptionError
 	if errors.As(err, &d) {
 		if d.File != file && !(strings.HasPrefix(file, "journal/") && strings.HasPrefix(d.File, "journal/")) {
 			t.Fatalf("flip in %s: open says %v", file, err)
@@ -125,9 +125,9 @@ func (s *scenario) verdict(t *testing.T, file string, lossy bool) (noticed bool)
 		return true
 	}
 	for _, r := range rec.Logs {
-		if r.Damage != nil {
-			if r.Damage.File != file {
-				t.Fatalf("flip in %s: log %s has %v", file, r.ID, r.Damage)
+		if r.Corruption != nil {
+			if r.Corruption.File != file {
+				t.Fatalf("flip in %s: log %s has %v", file, r.ID, r.Corruption)
 			}
 			if end := r.View.End(); end > s.ends[r.ID] {
 				t.Fatalf("flip in %s: log %s is damaged and ends at %d, it has ended at %d", file, r.ID, end, s.ends[r.ID])
@@ -249,7 +249,7 @@ func TestAHeaderThatRotsOnceReadIsDamage(t *testing.T) {
 		}
 	}
 	r, err := v.Read(v.Start(), v.End(), 1<<20)
-	var damage *storage.DamageError
+	var damage *storage.CorruptionError
 	if flipped == 0 || !errors.As(err, &damage) {
 		t.Errorf("%d headers changed: read %d bytes, %v", flipped, r.Len, err)
 	}
@@ -338,7 +338,7 @@ func TestALogThatCannotBeOpenedIsNotDamaged(t *testing.T) {
 	_, rec, err := storage.Open(unopened{disk, syscall.EMFILE}, s.cfg)
 	if !errors.Is(err, syscall.EMFILE) {
 		for _, l := range rec.Logs {
-			t.Logf("%s: %v", l.ID, l.Damage)
+			t.Logf("%s: %v", l.ID, l.Corruption)
 		}
 		t.Fatalf("opened, with %v", err)
 	}
@@ -368,7 +368,7 @@ func TestALogThatCannotBeReadIsReadAgainAtTheNextStart(t *testing.T) {
 			waited++
 			s.store = st
 			id := rec.Logs[at].ID
-			if _, err := st.Truncate(id, 1); !errors.As(err, new(*storage.DamageError)) {
+			if _, err := st.Truncate(id, 1); !errors.As(err, new(*storage.CorruptionError)) {
 				t.Fatalf("%s: its log can be cut: %v", name, err)
 			}
 			if reset {
@@ -390,8 +390,8 @@ func TestALogThatCannotBeReadIsReadAgainAtTheNextStart(t *testing.T) {
 				t.Errorf("%s: clean is %t", name, rec.Clean)
 			}
 			for _, l := range rec.Logs {
-				if l.Damage != nil || l.View.End() != s.ends[l.ID] || len(readAll(t, l.View, s.want[l.ID])) > 0 {
-					t.Errorf("%s, reset %t: log %s ends at %d of %d, %v", name, reset, l.ID, l.View.End(), s.ends[l.ID], l.Damage)
+				if l.Corruption != nil || l.View.End() != s.ends[l.ID] || len(readAll(t, l.View, s.want[l.ID])) > 0 {
+					t.Errorf("%s, reset %t: log %s ends at %d of %d, %v", name, reset, l.ID, l.View.End(), s.ends[l.ID], l.Corruption)
 				}
 			}
 		}
@@ -465,8 +465,8 @@ func TestADamagedLogThatBeginsAnewLeavesNothing(t *testing.T) {
 	before := files()
 	must(t, s.disk.Remove(before[len(before)/2]))
 	rec := s.reopen(t)
-	if at := slices.IndexFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID == id }); rec.Logs[at].Damage == nil || len(files()) < 2 {
-		t.Fatalf("damage %v, files %v", rec.Logs[at].Damage, files())
+	if at := slices.IndexFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID == id }); rec.Logs[at].Corruption == nil || len(files()) < 2 {
+		t.Fatalf("damage %v, files %v", rec.Logs[at].Corruption, files())
 	}
 	_, err = s.store.Reset(id, 0)
 	must(t, err)

@@ -70,9 +70,9 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	marksIn(t, "broker", source)
 	marksIn(t, "sim/internal/checker", source)
 	listed := map[string]string{}
-	for _, m := range sim.Marks() {
+	for _, m := range sim.CoveragePoints() {
 		if _, twice := listed[m.Name]; twice {
-			t.Errorf("%q is in sim/marks.txt twice", m.Name)
+			t.Errorf("%q is in sim/coverage_points.txt twice", m.Name)
 		}
 		listed[m.Name] = m.Beyond
 	}
@@ -83,12 +83,12 @@ func TestTheCatalogueOfMarksIsThatOfTheSource(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(source)) {
 		if _, ok := listed[name]; !ok {
-			t.Errorf("%s: %q is not in sim/marks.txt", source[name], name)
+			t.Errorf("%s: %q is not in sim/coverage_points.txt", source[name], name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
 		if _, ok := source[name]; !ok {
-			t.Errorf("sim/marks.txt: %q is nowhere in the source", name)
+			t.Errorf("sim/coverage_points.txt: %q is nowhere in the source", name)
 		}
 	}
 	if len(source) < 20 {

@@ -11,9 +11,9 @@
 // confirmed that this node is still the leader, so that it is not stale. A heartbeat response always waits
 // for that confirmation, because it grants a lease (see package membership).
 //
-// The runtime is a state machine without I/O. The node calls a method of Office for each event, calls Wake
-// when NextWake is due, and carries out the effects that the methods add to an Out. Those include log
-// messages, as Out.Lines. The quorum is the Raft group, whose members are voters or observers. The feature
+// The runtime is a state machine without I/O. The node calls a method of Runtime for each event, calls Wake
+// when NextWake is due, and carries out the effects that the methods add to an Output. Those include log
+// messages, as Output.LogEntries. The quorum is the Raft group, whose members are voters or observers. The feature
 // level (pawl.version) is pawl's counterpart of Kafka's metadata.version.
 package quorumcontroller
 
@@ -41,7 +41,7 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-// Config configures an Office.
+// Config configures a Runtime.
 type Config struct {
 	Node       metadata.NodeID
 	Quorum     quorum.Config
@@ -69,8 +69,8 @@ type Config struct {
 	PlanSliceSteps int
 }
 
-// Out collects the effects of a call. The caller acts on it and resets it.
-type Out struct {
+// Output collects the effects of a call. The caller acts on it and resets it.
+type Output struct {
 	// Save must be made durable. The caller then calls Saved or SaveFailed.
 	Save *quorum.Save
 	// Messages go to other nodes. They may be lost.
@@ -82,16 +82,16 @@ type Out struct {
 	Calls []Call
 	// Leader is set if the active controller or its term has changed. It may be
 	// metadata.NoNode.
-	Leader *metadata.NodeID
-	Lines  []Line
+	Leader     *metadata.NodeID
+	LogEntries []LogEntry
 	// Joining are nodes that ask to join the quorum, with their addresses.
 	Joining []quorum.Joining
 	// Err means that this node cannot apply the metadata log, and must stop.
 	Err error
 }
 
-// Line is a log message.
-type Line = component.Line
+// LogEntry is a log message.
+type LogEntry = component.LogEntry
 
 // pendingResponse is a response that waits for a commit, or for confirmation of leadership.
 type pendingResponse struct {
@@ -106,13 +106,13 @@ type pendingResponse struct {
 	deadline    clock.Instant // when the request times out, or clock.Never
 }
 
-// Office is a node's controller runtime. Every node has one, but it decides requests only on
+// Runtime is a node's controller runtime. Every node has one, but it decides requests only on
 // the active controller.
-type Office struct {
+type Runtime struct {
 	cfg        Config
 	rand       *rand.Rand
 	log        *metalog.Log
-	logOut     metalog.Out // the log's output, drained after every call
+	logOut     metalog.Output // the log's output, drained after every call
 	controller *controller.Controller
 	sessions   *controller.Sessions // the brokers' heartbeats and leases, and the controller's timers
 
@@ -159,10 +159,10 @@ type formerLeader struct {
 	electionStartedAt clock.Instant // when the last election began
 }
 
-// New restores an Office from the saved records of the metadata log.
-func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) {
+// New restores a Runtime from the saved records of the metadata log.
+func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Output) (*Runtime, error) {
 	cfg.Controller.MinNodes = max(cfg.Controller.MinNodes, len(cfg.Controllers))
-	o := &Office{
+	o := &Runtime{
 		cfg:            cfg,
 		rand:           rng,
 		controller:     controller.New(cfg.Controller),
@@ -179,8 +179,8 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 	o.log = log
 	o.tokens.IntervalMillis = cfg.Controller.Broker.Int("delegation.token.expiry.check.interval.ms")
 	o.controller.CompareUncleanLogs(&o.candidates)
-	o.balancer.office = o
-	o.demoter.office = o
+	o.balancer.runtime = o
+	o.demoter.runtime = o
 	o.outsiders = quorum.NewOutsiders(log.Quorum())
 	o.demoter.reset()
 	o.drainLogOutput(0, out)
@@ -188,10 +188,10 @@ func New(cfg Config, rng *rand.Rand, saved [][]byte, out *Out) (*Office, error) 
 }
 
 // Log returns the node's copy of the metadata log. Callers must only read it.
-func (o *Office) Log() *metalog.Log { return o.log }
+func (o *Runtime) Log() *metalog.Log { return o.log }
 
 // NextWake returns when Wake is due, or clock.Never.
-func (o *Office) NextWake() clock.Instant {
+func (o *Runtime) NextWake() clock.Instant {
 	at := min(o.log.NextWake(), o.nextExpiryAt, o.balancer.nextWake(), o.demoter.nextWake(), o.outsiders.NextWake())
 	if o.voterChange != nil {
 		at = min(at, o.voterChange.deadline)
@@ -210,7 +210,7 @@ func (o *Office) NextWake() clock.Instant {
 
 // Wake runs the timers that are due. On the active controller that includes fencing silent
 // brokers and electing preferred leaders.
-func (o *Office) Wake(now clock.Instant, out *Out) {
+func (o *Runtime) Wake(now clock.Instant, out *Output) {
 	// A long gap between wakes means that this process was paused, so heartbeats may be waiting unread.
 	if now.Sub(o.lastWake) > o.sessions.MinPause() {
 		o.sessions.ExtendAfterPause(now)
@@ -248,7 +248,7 @@ const minRequestTimeout = 100 * time.Millisecond
 
 // expireRequests responds to the requests that have timed out, as when a majority is down. Their
 // records may still commit.
-func (o *Office) expireRequests(now clock.Instant, out *Out) {
+func (o *Runtime) expireRequests(now clock.Instant, out *Output) {
 	if now < o.nextExpiryAt {
 		return
 	}
@@ -276,7 +276,7 @@ const lostLeadershipTimeout = time.Second
 
 // shortenDeadlines limits the wait of all pending requests to lostLeadershipTimeout. A voter change keeps its own
 // deadline.
-func (o *Office) shortenDeadlines(now clock.Instant) {
+func (o *Runtime) shortenDeadlines(now clock.Instant) {
 	for id, p := range o.pending { //pawl:unordered the entries are independent
 		if p.request != nil && p.change == nil {
 			p.deadline = min(p.deadline, now.Add(lostLeadershipTimeout))
@@ -294,7 +294,7 @@ func unknownOutcomeResponse(r *wire.Request, why string) wire.Response {
 
 // removeUnregistered proposes to remove the nodes in membersToRemove from the quorum. A node leaves the list if it
 // is registered, or once RemoveMember reports that it is no longer a member.
-func (o *Office) removeUnregistered() {
+func (o *Runtime) removeUnregistered() {
 	if !o.log.Leading() {
 		return
 	}
@@ -307,31 +307,31 @@ func (o *Office) removeUnregistered() {
 }
 
 // runsTimers reports whether the controller may fence brokers and do its periodic work.
-func (o *Office) runsTimers() bool { return !o.stopping && o.log.Quorum().AcceptsProposals() }
+func (o *Runtime) runsTimers() bool { return !o.stopping && o.log.Quorum().AcceptsProposals() }
 
 // Drain resigns because the node is stopping. Such a node rejects heartbeats, so the controller fences no more
 // brokers, even if no voter takes over.
-func (o *Office) Drain(now clock.Instant, out *Out) {
+func (o *Runtime) Drain(now clock.Instant, out *Output) {
 	o.log.Stopping(now, &o.logOut)
 	o.stopping = true
 	o.Resign(now, out)
 }
 
 // Resign transfers leadership to another voter, if there is one.
-func (o *Office) Resign(now clock.Instant, out *Out) {
+func (o *Runtime) Resign(now clock.Instant, out *Output) {
 	o.log.Resign(now, &o.logOut)
 	o.drainLogOutput(now, out)
 }
 
 // Received handles quorum messages from another node.
-func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out) {
+func (o *Runtime) Received(body *wire.QuorumMessages, now clock.Instant, out *Output) {
 	if len(body.Messages) == 0 { // the host has found a bootstrap server
 		o.log.Quorum().AddContact(quorum.NodeID(body.From))
 	}
 	for _, encoded := range body.Messages {
 		msg, err := quorum.UnmarshalMessage(encoded)
 		if err != nil {
-			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: "invalid raft message",
+			out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: "invalid raft message",
 				Attrs: []slog.Attr{slog.Int("peer", int(body.From)), slog.String("err", err.Error())}})
 			break
 		}
@@ -348,7 +348,7 @@ func (o *Office) Received(body *wire.QuorumMessages, now clock.Instant, out *Out
 }
 
 // Down reports that a node's process has probably ended.
-func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
+func (o *Runtime) Down(node metadata.NodeID, now clock.Instant, out *Output) {
 	o.reportedDownAt[node] = now
 	o.sessions.Suspect(node, now)
 	o.failovers.connectionsClosed(node)
@@ -357,18 +357,18 @@ func (o *Office) Down(node metadata.NodeID, now clock.Instant, out *Out) {
 }
 
 // Saved reports that the outstanding save is durable.
-func (o *Office) Saved(now clock.Instant, out *Out) {
+func (o *Runtime) Saved(now clock.Instant, out *Output) {
 	o.log.Saved(&o.logOut)
 	o.drainLogOutput(now, out)
 }
 
 // SaveFailed reports that the outstanding save failed for lack of space.
-func (o *Office) SaveFailed(now clock.Instant) { o.log.SaveFailed(now) }
+func (o *Runtime) SaveFailed(now clock.Instant) { o.log.SaveFailed(now) }
 
 // Busy reports whether a shutdown should wait: for an outstanding save, or for clients to get
 // the outcome of this node's proposals, even under a new leader. It is false while the disk is
 // full.
-func (o *Office) Busy() bool {
+func (o *Runtime) Busy() bool {
 	q := o.log.Quorum()
 	if q.SaveRetryPending() { // the save failed for lack of space
 		return false
@@ -383,7 +383,7 @@ func (o *Office) Busy() bool {
 }
 
 // quorumView returns the quorum's status in the controller's types, with wall-clock times.
-func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller.Quorum {
+func (o *Runtime) quorumView(now clock.Instant, wall record.Timestamp) controller.Quorum {
 	wallTime := func(at clock.Instant) record.Timestamp {
 		if at < 0 { // unknown
 			return -1
@@ -405,17 +405,17 @@ func (o *Office) quorumView(now clock.Instant, wall record.Timestamp) controller
 
 // Directory returns the id of this node's data directory. It is derived from the node's incarnation in the
 // quorum, a number that is chosen at random for each data directory.
-func (o *Office) Directory() [16]byte {
+func (o *Runtime) Directory() [16]byte {
 	m := controller.QuorumMember{Incarnation: o.log.Quorum().Incarnation()}
 	return m.Directory()
 }
 
 // IsSoleVoter reports whether this node is the only voter.
-func (o *Office) IsSoleVoter() bool { return o.log.Quorum().IsSoleVoter() }
+func (o *Runtime) IsSoleVoter() bool { return o.log.Quorum().IsSoleVoter() }
 
 // propose proposes the batches, and completes p when they have committed. Without batches, p waits for the
 // earlier proposals.
-func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clock.Instant, out *Out) {
+func (o *Runtime) propose(batches [][]metadata.Record, p pendingResponse, now clock.Instant, out *Output) {
 	p.hasRecords = len(batches) > 0
 	if p.request == nil || p.change != nil { // a voter change has its own deadline
 		p.deadline = clock.Never
@@ -429,10 +429,10 @@ func (o *Office) propose(batches [][]metadata.Record, p pendingResponse, now clo
 }
 
 // drainLogOutput acts on the log's output until there is none left.
-func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
+func (o *Runtime) drainLogOutput(now clock.Instant, out *Output) {
 	for {
 		output := o.logOut
-		o.logOut = metalog.Out{}
+		o.logOut = metalog.Output{}
 		if output.Save != nil {
 			out.Save = output.Save
 		}
@@ -448,7 +448,7 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 			if warning.Detail != "" {
 				attrs = append(attrs, slog.String("detail", warning.Detail))
 			}
-			out.Lines = append(out.Lines, Line{Level: slog.LevelWarn, Text: warning.Text, Attrs: attrs})
+			out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelWarn, Text: warning.Text, Attrs: attrs})
 		}
 		if output.Err != nil {
 			out.Err = output.Err
@@ -462,17 +462,17 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 		if output.Leader != nil {
 			o.leaderChanged(metadata.NodeID(output.Leader.Node), now, out)
 		}
-		// Kept lists the proposals and reads that have succeeded, and Broken those that have failed.
-		for _, completion := range output.Kept {
+		// Kept lists the proposals and reads that have succeeded, and Failed those that have failed.
+		for _, completion := range output.Completed {
 			o.completeOperation(completion, now, out)
 		}
-		for _, id := range output.Broken {
+		for _, id := range output.Failed {
 			o.failOperation(id, out)
 		}
 		if len(output.Deltas) > 0 {
 			o.completeHandovers(out)
 		}
-		if len(output.Kept) == 0 { // only completeOperation can have produced more output
+		if len(output.Completed) == 0 { // only completeOperation can have produced more output
 			o.completeVoterChange(out)
 			return
 		}
@@ -480,7 +480,7 @@ func (o *Office) drainLogOutput(now clock.Instant, out *Out) {
 }
 
 // queueUnregistered queues unregistered nodes for removal from the quorum at the next Wake.
-func (o *Office) queueUnregistered(deltas []metadata.Delta) {
+func (o *Runtime) queueUnregistered(deltas []metadata.Delta) {
 	if !o.log.Leading() {
 		return
 	}
@@ -495,7 +495,7 @@ func (o *Office) queueUnregistered(deltas []metadata.Delta) {
 
 // leaderChanged resets the state that belongs to one term, and activates or deactivates the
 // controller.
-func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out) {
+func (o *Runtime) leaderChanged(node metadata.NodeID, now clock.Instant, out *Output) {
 	out.Leader = &node
 	if node != metadata.NoNode {
 		o.endLeaderless(node, now, out)
@@ -530,12 +530,12 @@ func (o *Office) leaderChanged(node metadata.NodeID, now clock.Instant, out *Out
 		o.sessions.Suspect(n, at)
 	}
 	clear(o.reportedDownAt)
-	out.Lines = append(out.Lines, Line{Level: slog.LevelInfo, Text: "became the active controller", Attrs: []slog.Attr{slog.Int("node", int(node))}})
+	out.LogEntries = append(out.LogEntries, LogEntry{Level: slog.LevelInfo, Text: "became the active controller", Attrs: []slog.Attr{slog.Int("node", int(node))}})
 }
 
 // completeOperation handles a committed proposal or a confirmed read. It sends the response, or first
 // confirms leadership if the response needs that.
-func (o *Office) completeOperation(completion metalog.Completion, now clock.Instant, out *Out) {
+func (o *Runtime) completeOperation(completion metalog.Completion, now clock.Instant, out *Output) {
 	operationID := completion.Promise
 	p := o.pending[operationID]
 	delete(o.pending, operationID)
@@ -573,7 +573,7 @@ func (o *Office) completeOperation(completion metalog.Completion, now clock.Inst
 }
 
 // failOperation responds to a request whose proposal or read has failed.
-func (o *Office) failOperation(id metalog.OperationID, out *Out) {
+func (o *Runtime) failOperation(id metalog.OperationID, out *Output) {
 	p := o.pending[id]
 	delete(o.pending, id)
 	if p.change != nil {

@@ -21,12 +21,12 @@ var errSelfFencing = fmt.Errorf("%w: the broker is fencing itself, because its f
 // SetSoleVoter says whether this node is the only voter of the metadata quorum.
 func (t *Table) SetSoleVoter(isSoleVoter bool) { t.reachability.isSoleVoter = isSoleVoter }
 
-// Unreachable reports whether writes fail because followers cannot fetch from this broker, while the controller hears
+// ShouldSelfFence reports whether writes fail because followers cannot fetch from this broker, while the controller hears
 // from them. The broker should then give up its leaderships.
-func (t *Table) Unreachable() bool { return t.reachability.unreachable }
+func (t *Table) ShouldSelfFence() bool { return t.reachability.unreachable }
 
-// AbandonHandover ends a handover that no other broker can complete. It counts as one that has not helped.
-func (t *Table) AbandonHandover() {
+// CancelSelfFence ends a handover that no other broker can complete. It counts as one that has not helped.
+func (t *Table) CancelSelfFence() {
 	r := &t.reachability
 	r.unreachable = false
 	for id, s := range r.stalls { //pawl:unordered the entries are independent
@@ -71,7 +71,7 @@ func (r *reachability) mayRetry(now clock.Instant) bool {
 	return now >= r.retryFrom && slices.ContainsFunc(slices.Collect(r.Image.PartitionsOf(r.Node.Self)), r.isBypassedIn)
 }
 
-func (r *reachability) review(now clock.Instant, out *Out) {
+func (r *reachability) review(now clock.Instant, out *Output) {
 	var stalled []*local.Partition
 	if !r.isSoleVoter && (r.unreachable || r.MetadataRecent(now)) {
 		stalled = r.stalledPartitions(now)
@@ -119,7 +119,7 @@ func (r *reachability) stalledPartitions(now clock.Instant) []*local.Partition {
 	}
 	var stalled []*local.Partition
 	for _, p := range r.SortedPartitions() {
-		isIdle := p.Replica.UnderMinISR() && (p.Rare == nil || !p.Rare.RejectedAcksAll)
+		isIdle := p.Replica.UnderMinISR() && (p.Cold == nil || !p.Cold.RejectedAcksAll)
 		if !isIdle && p.Replica.CutOff(r.NodeFor(p), now) {
 			stalled = append(stalled, p)
 		}
@@ -165,10 +165,10 @@ func (r *reachability) checkAcksOne(p *local.Partition, now clock.Instant) error
 	return nil
 }
 
-func (r *reachability) warn(reason string, out *Out) {
+func (r *reachability) warn(reason string, out *Output) {
 	if r.warned != reason {
 		r.warned = reason
-		out.Lines = append(out.Lines, Line{
+		out.LogEntries = append(out.LogEntries, LogEntry{
 			Level: slog.LevelWarn, Text: "followers cannot fetch from this broker, which keeps its leaderships; repair the network",
 			Attrs: []slog.Attr{slog.String("reason", reason)},
 		})
