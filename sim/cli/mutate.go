@@ -462,7 +462,7 @@ func (r *mutationRun) tryMutant(worker *probeWorker, m *mutantState) error {
 		if err != nil {
 			return err
 		}
-		if err := tests.try(m, r.maxTests); err != nil {
+		if err := tests.try(m, r.maxTests, pkg != m.Package()); err != nil {
 			return err
 		}
 	}

@@ -90,16 +90,21 @@ func (p *packageTests) addBaseline(name string) error {
 	return nil
 }
 
+// enclosingTestTime is the longest that a test of an enclosing package may take. Those that reach most code are load tests.
+const enclosingTestTime = 300 * time.Millisecond
+
 // try runs up to limit of the tests that reach a mutant, until one does not pass. It prefers those with the greatest breadth, and
 // then those that reach the fewest mutants, which are usually quick.
-func (p *packageTests) try(m *mutantState, limit int) error {
+func (p *packageTests) try(m *mutantState, limit int, encloses bool) error {
 	breadth := func(test packageTest) int { return m.breadth(func(number int) bool { return test.reached[number] }) }
-	tests := slices.DeleteFunc(slices.Clone(p.passing), func(test packageTest) bool { return !test.reached[m.number] })
+	tests := slices.DeleteFunc(slices.Clone(p.passing), func(test packageTest) bool {
+		return !test.reached[m.number] || encloses && test.took > enclosingTestTime
+	})
 	slices.SortStableFunc(tests, func(a, b packageTest) int {
 		return cmp.Or(cmp.Compare(breadth(b), breadth(a)), cmp.Compare(len(a.reached), len(b.reached)))
 	})
 	for _, test := range tests[:min(limit, len(tests))] {
-		result, err := p.run(test.name, 10*time.Second+5*test.took, fmt.Sprintf("%s=%d", mutantswitch.MutantVariable, m.number))
+		result, err := p.run(test.name, 3*time.Second+5*test.took, fmt.Sprintf("%s=%d", mutantswitch.MutantVariable, m.number))
 		if err != nil {
 			return err
 		}
