@@ -31,7 +31,7 @@
 //
 // # Corruption
 //
-//   - Corruption is corruption or a missing file. A log in which recovery finds damage is offline (out of service). It is
+//   - Corruption is wrong bytes or a missing file. A log in which recovery finds it is offline (out of service). It is
 //     incomplete if its contents are known and its files only lack bytes.
 //   - A stray file is named for an offline log, but is not one of its segments.
 //   - A repair replaces the damaged batches of a segment by copies from another replica.

@@ -35,5 +35,5 @@
 //     only the reserve is left, and low on space below twice the reserve.
 //   - An EventTime is the time of an event: monotonic (Now), by the local wall clock (Wall), and by the wall time
 //     that the cluster agrees on (Cluster, the cluster time, which is 0 while unknown).
-//   - Partition.Rare holds the state that few partitions need. It is nil until EnsureCold is called.
+//   - Partition.Cold holds the state that few partitions need. It is nil until EnsureCold is called.
 package partition
