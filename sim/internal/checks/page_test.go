@@ -18,7 +18,7 @@ const pageHeader = `<!-- Generated from sim/internal/checks/checks.txt and sim/i
 # Checks
 
 This page lists what must hold in a simulated run, whatever its [workloads](WORKLOADS.md) and [faults](FAULTS.md). Times are simulated.
-Each check is [a promise or a part of the design](../docs/simulation/simulator.md#promises-and-design-checks), and some link to a [mutant](zoo/README.md) that they kill.
+Each check is [a promise or a part of the design](../docs/simulation/simulator.md#promises-and-design-checks), and some link to a [mutant](mutants/README.md) that they kill.
 [PROMISES.md](PROMISES.md) maps the manual to these checks.
 `
 
