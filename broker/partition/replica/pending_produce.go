@@ -47,16 +47,14 @@ func (r *Replica) addPending(base, next record.Offset, acksAll bool, ticket Tick
 	for i > 0 && r.pending[i-1].next() > next {
 		i--
 	}
+	r.hasSyncOnly = !acksAll || r.hasSyncOnly && len(r.pending) > 0
 	r.pending = append(r.pending, pendingProduce{})
 	copy(r.pending[i+1:], r.pending[i:])
 	r.pending[i] = pendingProduce{ticket: ticket, base: base, recordCount: int32(next - base), acksOne: !acksAll}
 }
 
-// noteAcks raises the bounds of the produces that need no commit, for one that ends at next.
+// noteAcks raises acksOneEnd for a produce that ends at next.
 func (r *Replica) noteAcks(next record.Offset, acks Acks) {
-	if acks != AcksAll {
-		r.syncOnlyEnd = max(r.syncOnlyEnd, next)
-	}
 	if acks == AcksOne {
 		r.acksOneEnd = max(r.acksOneEnd, next)
 	}
@@ -77,7 +75,7 @@ func (r *Replica) completePending(out *Output) {
 		}
 		// This entry must wait. Later ones end no earlier, so they are not committed either, and can complete
 		// only if they have acks=1 and are synced.
-		if next > min(r.synced, r.syncOnlyEnd) {
+		if next > r.synced || !r.hasSyncOnly {
 			break
 		}
 		r.pending[kept] = p

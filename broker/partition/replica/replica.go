@@ -89,6 +89,8 @@ type Replica struct {
 	truncating bool
 	// inSync is true if the metadata has this replica in the ISR.
 	inSync bool
+	// hasSyncOnly is true if a produce that needs no commit has joined pending since it was last empty.
+	hasSyncOnly bool
 
 	leaderEpoch    record.LeaderEpoch
 	partitionEpoch metadata.PartitionEpoch
@@ -120,8 +122,6 @@ type Replica struct {
 	pending []pendingProduce
 	// acksOneEnd bounds the records that this broker may have acknowledged without a commit, even before it started.
 	acksOneEnd record.Offset
-	// syncOnlyEnd bounds the pending produces that need no commit. It includes those with acks=0.
-	syncOnlyEnd record.Offset
 	// leaderState is nil unless the replica is a leader with followers.
 	leaderState *leaderState
 	// followerState is nil unless the replica is a follower.
@@ -316,7 +316,7 @@ func (r *Replica) checkInvariants() {
 	assert.That(end == r.logEnd, "replica: appends in flight do not reach the log end")
 	for i, p := range r.pending {
 		assert.That(i == 0 || r.pending[i-1].next() <= p.next(), "replica: pending produces out of order")
-		assert.That(!p.acksOne || p.next() <= r.syncOnlyEnd, "replica: pending acks=1 produce beyond its bound")
+		assert.That(!p.acksOne || r.hasSyncOnly, "replica: pending acks=1 produce beyond its bound")
 	}
 	for i := 1; i < len(r.epochs); i++ {
 		assert.That(r.epochs[i-1].Epoch < r.epochs[i].Epoch && r.epochs[i-1].Start <= r.epochs[i].Start, "replica: epochs out of order")
