@@ -68,6 +68,7 @@ func TestScripts(t *testing.T) {
 				s.run(line)
 				for s.printAppends(); !s.paused && s.Commit(); s.printAppends() {
 				}
+				s.printReminders()
 			}
 			return s.text.String()
 		})
@@ -103,6 +104,12 @@ func (s *script) run(line string) {
 		s.Advance(time.Duration(s.number("ms", "")) * time.Millisecond)
 	case "fail-over":
 		s.FailOver(s.Host, 0)
+	case "level":
+		s.Apply(&metadata.SetFeatureLevel{Level: metadata.FeatureLevel(s.number("to", ""))})
+	case "dead-letter-topic":
+		s.Apply(&metadata.ConfigureGroup{Group: s.args["group"], Name: metadata.DeadLetterTopicConfig, Value: s.args["name"]})
+	case "trash-topic":
+		s.Apply(&metadata.SetTrash{Topic: s.topic, Name: "t", Trash: metadata.Trash{Deletion: 1}})
 	case "delete-topic":
 		s.Apply(&metadata.RemoveTopic{ID: s.topic})
 	default:
@@ -149,6 +156,15 @@ func (s *script) printAppends() {
 			fmt.Fprintf(&s.text, "append records=%d\n", a.Batch.Count())
 		}
 	}
+}
+
+func (s *script) printReminders() {
+	for _, c := range s.Calls {
+		for _, k := range Reminded(c.Request) {
+			fmt.Fprintf(&s.text, "remind node=%d group=%s p=%d\n", c.To, k.Group, k.Partition)
+		}
+	}
+	s.Calls = nil
 }
 
 func formatResponse(resp kmsg.Response) string {
