@@ -43,6 +43,8 @@ type testHost struct {
 	confirms   int
 	jobs       int
 	calls      int
+
+	askedController bool
 }
 
 func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
@@ -85,7 +87,7 @@ func (h *testHost) apply(records ...metadata.Record) {
 		h.Fatal(err)
 	}
 	h.image, delta.Image = image, image
-	h.m.SetImage(image, delta, metadata.BrokerConfig{})
+	h.m.SetImage(image, delta, metadata.BrokerConfig{}.WithDynamic(image, 1))
 	h.flush()
 }
 
@@ -104,6 +106,7 @@ func (h *testHost) flush() {
 			h.m.JobDone(res, h.at())
 		}
 		for _, call := range out.Calls {
+			h.askedController = h.askedController || call.To == Controller
 			if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
 				h.writes = append(h.writes, call)
 			} else {
