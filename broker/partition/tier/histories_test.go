@@ -103,6 +103,26 @@ func TestCloneDeletesNothingUntilItIsAlone(t *testing.T) {
 	}
 }
 
+// A clone that deletes its last tiered topic and restarts must still look for the original's claim.
+func TestClaimIsKeptAfterTheLastTieredTopic(t *testing.T) {
+	h := newHarness(t)
+	h.manager.SetController(true)
+	h.advance(time.Second)
+	h.apply(&metadata.RemoveTopic{ID: testLog.Topic})
+	h.advance(time.Minute)
+	before := storeclaim.LineageOf(h.image).Current()
+	h.manager = New(h.localLog, h.rand)
+	h.manager.Configure(h.broker)
+	h.manager.Start(1, h.image)
+	h.manager.SetController(true)
+	h.advance(time.Second)
+	claim := storeclaim.LineageOf(h.image).Current()
+	if claim == before {
+		t.Fatalf("the restarted controller has not renewed claim %v", claim)
+	}
+	h.wantStored([]string{claim.Key()})
+}
+
 // Any objects vanish. Exactly the records without another copy are reported, and they either return or are skipped.
 func TestRepairAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

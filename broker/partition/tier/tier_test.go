@@ -303,6 +303,22 @@ func TestNewFollowerSkipsUploadedRecordsThatItsLeaderIsDeleting(t *testing.T) {
 	}
 }
 
+func TestSkipWaitsForItsCommitFromTheFirstObjectOn(t *testing.T) {
+	const follower, from = 2, 1
+	for objects, want := range []error{nil, ErrPending} {
+		h := newHarness(t, metadata.Config{Name: "pawl.remote.object.bytes", Value: "1000"})
+		h.setConfig("local.retention.bytes", "-1")
+		h.append(1 + 6*objects)
+		h.settle()
+		if got := len(h.remote().Objects); got != objects {
+			t.Fatalf("%d objects are uploaded, want %d", got, objects)
+		}
+		if _, err := h.manager.FollowerStart(testLog, follower, from, h.now); err != want {
+			t.Errorf("with %d objects: got %v, want %v", objects, err, want)
+		}
+	}
+}
+
 func TestReadsOfObjectsLeaveRoomForListings(t *testing.T) {
 	h := newHarness(t, metadata.Config{Name: "pawl.remote.object.bytes", Value: "33554432"})
 	h.append(20)
