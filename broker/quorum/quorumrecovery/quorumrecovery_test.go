@@ -41,17 +41,21 @@ func savedLog(entries ...[]metadata.Record) [][]byte {
 // stoppedNode returns the disk of a node that has shut down cleanly.
 func stoppedNode(t *testing.T) *simdisk.Disk {
 	nodes := func(ids ...metadata.NodeID) []metadata.NodeID { return ids }
-	disk := simdisk.New()
-	store, _, err := storage.Open(disk, storage.DefaultConfig())
-	must(t, err)
-	must(t, store.SaveQuorum(savedLog([]metadata.Record{
+	return diskWith(t, savedLog([]metadata.Record{
 		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2}, &metadata.RegisterBroker{Node: 3, Epoch: 3},
 	}, []metadata.Record{
 		&metadata.AddTopic{ID: orders, Name: "orders"},
 		&metadata.Partition{Topic: orders, Index: 0, Replicas: nodes(2, 1), ISR: nodes(2, 1), Leader: 2},
 		&metadata.Partition{Topic: orders, Index: 1, Replicas: nodes(2, 1), ISR: nodes(2), Leader: 2},
 		&metadata.Partition{Topic: orders, Index: 2, Replicas: nodes(2, 3), ISR: nodes(2, 3), Leader: 2},
-	}), false))
+	}))
+}
+
+func diskWith(t *testing.T, log [][]byte) *simdisk.Disk {
+	disk := simdisk.New()
+	store, _, err := storage.Open(disk, storage.DefaultConfig())
+	must(t, err)
+	must(t, store.SaveQuorum(log, false))
 	must(t, store.Close(nil))
 	return disk.Kill()
 }
@@ -84,6 +88,13 @@ func TestRecoveredImage(t *testing.T) {
 	}
 	if _, recovered, err := storage.Open(disk, storage.DefaultConfig()); err != nil || !recovered.Clean {
 		t.Errorf("clean shutdown: %t, error %v", recovered.Clean, err)
+	}
+}
+
+func TestInconsistentLogIsNotRecovered(t *testing.T) {
+	log := savedLog([]metadata.Record{&metadata.RegisterBroker{Node: 1, Epoch: 1}}, []metadata.Record{&metadata.RemoveTopic{ID: orders}})
+	if d, err := Read(diskWith(t, log)); err == nil {
+		t.Errorf("read an image with %d brokers", d.Image.BrokerCount())
 	}
 }
 
