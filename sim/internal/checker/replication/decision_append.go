@@ -40,6 +40,7 @@ func (c *DecisionChecker) checkLeaderAppend(leader *replicaState, batches []reco
 	previous := leader.log.lastBatchOf(b.ProducerID(), b.BaseOffset())
 	if marker, ok := b.Marker(); ok {
 		c.checkMarker(leader, b, marker)
+		c.checkMarkerIsNew(leader, b, marker, previous)
 		return
 	}
 	if b.Transactional() {
@@ -93,12 +94,28 @@ func (c *DecisionChecker) checkMarker(leader *replicaState, b record.Batch, mark
 	})
 }
 
+// checkMarkerIsNew checks that a marker has a later coordinator epoch or decision than its producer's last one. A leader
+// that appends a retried marker again would also let a delayed copy end the producer's next transaction.
+func (c *DecisionChecker) checkMarkerIsNew(leader *replicaState, b record.Batch, marker record.Marker, previous *batchEntry) {
+	for previous != nil && !previous.id.control {
+		previous = leader.log.lastBatchOf(b.ProducerID(), previous.base)
+	}
+	if previous == nil || leader.log.compacted || leader.log.rebuiltFromFiles {
+		return
+	}
+	last := previous.marker
+	isNew := marker.CoordinatorEpoch > last.CoordinatorEpoch || marker.CoordinatorEpoch == last.CoordinatorEpoch && marker.Decision > last.Decision
+	if !isNew && !c.excusesExpiry(leader.id, leader.name()) {
+		c.Violate(checkNameTransaction, "a marker is not new: %s on node %d, offset %d has %+v after %+v", leader.name(), leader.node.id, b.BaseOffset(), marker, last)
+	}
+}
+
 // checkTransactionalBatch checks that the coordinator has committed the partition as a part of the producer's transaction.
 // If the producer's previous batch is a marker, that must have happened after the marker's decision.
 func (c *DecisionChecker) checkTransactionalBatch(leader *replicaState, b record.Batch, previous *batchEntry) {
 	var decision record.Offset
 	if previous != nil {
-		decision = previous.decision
+		decision = previous.marker.Decision
 	}
 	hasPartition := func(t kmsg.TxnMetadataValueTopic) bool {
 		return t.Topic == leader.topic && slices.Contains(t.Partitions, leader.id.Partition)

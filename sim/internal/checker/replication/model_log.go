@@ -73,7 +73,7 @@ type batchEntry struct {
 	bytes        int64
 	maxTimestamp record.Timestamp
 	groupRecords []group.Record // its records, if the log is of __consumer_offsets
-	decision     record.Offset  // record.Marker.Decision, or 0 if it is no marker
+	marker       record.Marker  // zero if it is none
 }
 
 // chainAfter returns e's chain hash, given that of the log before it.
@@ -91,7 +91,7 @@ func (e *batchEntry) chainAfter(chain uint64) uint64 {
 func newBatchEntry(b record.Batch) batchEntry {
 	marker, _ := b.Marker()
 	return batchEntry{
-		decision:     marker.Decision,
+		marker:       marker,
 		base:         b.BaseOffset(),
 		epoch:        b.LeaderEpoch(),
 		id:           batchIDOf(b, b.BaseOffset()),
