@@ -15,10 +15,6 @@ import (
 // expireOffsets checks from when the retention of an offset counts (KIP-211): from its last commit if no member subscribes
 // to its topic, and otherwise from when the group became empty.
 func expireOffsets(e *env) {
-	if e.oneIn(2) {
-		keepOffsets(e)
-		return
-	}
 	const longSession = 600_000
 	e.bootForClients(1, cluster.Setting("offsets.retention.minutes", 1), cluster.Setting("offsets.retention.check.interval.ms", 2000),
 		cluster.Setting("log.cleaner.backoff.ms", 10_000), cluster.Setting("log.cleaner.max.compaction.lag.ms", 1000))

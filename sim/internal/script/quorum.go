@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/sim/swarm"
 	"github.com/pawlbroker/pawl/storage/job"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // changeVoters adds or removes a voter. The change must outlast snapshots and a restart of all nodes.
@@ -190,4 +191,29 @@ func forkHistory(e *env) {
 		return hasAdopted() || newer.Node != nil && newer.Node.Quorum() != nil && newer.Node.Quorum().Fork() != nil
 	})
 	e.never(500*time.Millisecond, "the newer node serves, or has the other history", func() bool { return hasAdopted() || newer.Serving() })
+}
+
+// recoverOutdatedRetention recovers the quorum from a node that has missed the raise of a topic's retention.
+func recoverOutdatedRetention(e *env) {
+	const retention = 10 * time.Second
+	e.unmodelled = true
+	e.boot(3, 3, cluster.Setting("log.retention.check.interval.ms", 500))
+	survivor := e.anyNode()
+	lost := without(e.NodeIDs(), survivor)
+	e.create(topic, 1, survivor)
+	e.configure(topic, "retention.ms", fmt.Sprint(retention.Milliseconds()))
+	e.request(survivor, kafka.ProduceRequest(firstPartition, e.drawBatch(record.Options{}, e.Clocks.Now()), waitLimit))
+	e.stop(survivor)
+	e.settle()
+	e.configure(topic, "retention.ms", "-1")
+	e.kill(lost...)
+	for _, n := range lost {
+		e.Machine(n).ReplaceAllDisks()
+	}
+	e.Machine(survivor).RecoverQuorum(e.rng, nil)
+	e.start(e.NodeIDs()...)
+	e.settle()
+	e.RunFor(retention + time.Second)
+	earliest := e.request(survivor, kafka.ListOffsetsRequest(firstPartition, kafka.EarliestTimestamp, -1)).(*kmsg.ListOffsetsResponse)
+	e.requireEqual("the log start offset", earliest.Topics[0].Partitions[0].Offset, 0)
 }

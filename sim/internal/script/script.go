@@ -23,7 +23,7 @@ type script struct {
 }
 
 // scripts are numbered from 1. Mutants select them by number, so add new ones at the end.
-// Numbers 25, 28, 29 and 33 repeat others, so that the later numbers stay as released.
+// Numbers 25 and 33 repeat others, so that the later numbers stay as released.
 var scripts = []script{
 	{"topics follow their requests", changeTopics},
 	{"configs follow their requests and take effect", changeConfigs},
@@ -52,8 +52,8 @@ var scripts = []script{
 	{"a deleted topic blocks no ISR change", deleteDuringISRChange},
 	{"responses stay true across elections", alternateLeaders},
 	{"a former controller decides nothing", replaceController},
-	{"a former controller decides nothing", replaceController},
-	{"voters follow their requests", changeVoters},
+	{"offsets expire on time", keepOffsets},
+	{"a recovered quorum suspends retention", recoverOutdatedRetention},
 	{"a deleted topic blocks no ISR change", deleteDuringISRChange},
 	{"an empty replica knows where epochs end", moveEmptiedLog},
 	{"an outdated progress report commits nothing", delayProgress},

@@ -4,8 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
 	"github.com/pawlbroker/pawl/sim/internal/client/sharegroup"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -17,9 +19,14 @@ func fillShareWindow(e *env) {
 	const accept, reject = 1, 3
 	ackType := int8(accept)
 	locks, held := 2+e.rng.Int64N(6), e.rng.Int64N(4)
-	e.bootForClients(1, cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
+	configs := map[string]string{"share.auto.offset.reset": "earliest"}
+	if e.oneIn(2) {
+		configs[metadata.DeadLetterTopicConfig] = "dlq.named"
+		e.level = pick(e.rng, metadata.FloorLevel, metadata.NewestLevel)
+	}
+	e.bootForClients(2, cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 		cluster.Setting("group.share.min.partition.max.record.locks", 1), cluster.Setting("group.share.partition.max.record.locks", locks))
-	e.request(1, (&sharegroup.Group{ID: group, Configs: map[string]string{"share.auto.offset.reset": "earliest"}}).ConfigureRequest())
+	e.request(1, (&sharegroup.Group{ID: group, Configs: configs}).ConfigureRequest())
 	end := held + 2*locks
 	for range end {
 		e.produce(acksAll, message{})
@@ -66,9 +73,36 @@ func fillShareWindow(e *env) {
 	e.produce(acksAll, message{})
 	ackType = reject
 	consume()
+	e.request(1, &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: *member, MemberEpoch: -1})
+	e.under(share.CheckDeadLetters, e.checkShareStateIsKept)
 	e.restart(1)
 	e.configure(allBrokers, createsTopics, "true")
 	e.under(share.CheckDrained, func() {
 		e.await("the dead letter is written without a consumer", func() bool { return e.Machine(1).Node.ShareSample().Stats.DeadLetters == 1 })
 	})
+}
+
+// checkShareStateIsKept checks that an empty group with a pending dead letter in the first of two partitions can be
+// neither reset nor deleted, and that the attempts leave the other partition alone too.
+func (e *env) checkShareStateIsKept() {
+	startOffsets := func() (offsets []int64) {
+		req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{
+			GroupID: group, Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic, Partitions: []int32{0, 1}}},
+		}}}
+		for _, p := range e.request(1, req).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions {
+			offsets = append(offsets, p.StartOffset)
+		}
+		return offsets
+	}
+	before := startOffsets()
+	for _, req := range []kmsg.Request{
+		&kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: 0}, {Partition: 1}},
+		}}},
+		&kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}}},
+		offsetDeletion(true),
+	} {
+		e.rejects(req, kerr.NonEmptyGroup)
+		e.requireEqual("the start offsets after a rejected request", startOffsets(), before)
+	}
 }
