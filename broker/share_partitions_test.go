@@ -16,6 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/broker/wire/api"
 	"github.com/pawlbroker/pawl/broker/wire/transport"
 	"github.com/pawlbroker/pawl/sim/simdisk"
 	"github.com/pawlbroker/pawl/storage/codec"
@@ -651,6 +652,16 @@ func TestNewLeaderSendsPendingDeadLettersToAnotherNode(t *testing.T) {
 	if base := w.produce("dlq.t", 0); base != 1 {
 		t.Errorf("the queue has %d records, want 1", base)
 	}
+}
+
+// The share coordinator ignores the response, but its call stays pending until then.
+func TestReminderGetsAResponse(t *testing.T) {
+	h := newQueueHost(t)
+	reminder := &kmsg.ShareAcknowledgeRequest{Version: api.Lookup(kmsg.ShareAcknowledge.Int16()).Peer.Version, GroupID: new("g")}
+	h.seq++
+	h.node.Step(broker.Request{Caller: broker.Caller{Conn: 2, Seq: h.seq}, Request: wire.Request{Body: reminder, Peer: 2}})
+	h.until(func() bool { return h.replies[h.seq] != nil })
+	h.want(h.replies[h.seq])
 }
 
 // rejectFirst rejects the first record of a group that has no dead-letter settings.
