@@ -106,8 +106,10 @@ func (h *testHost) flush() {
 			h.m.JobDone(res, h.at())
 		}
 		for _, call := range out.Calls {
-			h.askedController = h.askedController || call.To == Controller
-			if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
+			if call.To == Controller {
+				h.askedController = true
+				h.m.HandleResponse(call.Seq, nil, wire.ErrPeerGone, h.at())
+			} else if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
 				h.writes = append(h.writes, call)
 			} else {
 				h.respond(call, nil)
