@@ -43,6 +43,8 @@ type testHost struct {
 	confirms   int
 	jobs       int
 	calls      int
+
+	askedController bool
 }
 
 func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
@@ -85,7 +87,7 @@ func (h *testHost) apply(records ...metadata.Record) {
 		h.Fatal(err)
 	}
 	h.image, delta.Image = image, image
-	h.m.SetImage(image, delta, metadata.BrokerConfig{})
+	h.m.SetImage(image, delta, metadata.BrokerConfig{}.WithDynamic(image, 1))
 	h.flush()
 }
 
@@ -104,7 +106,10 @@ func (h *testHost) flush() {
 			h.m.JobDone(res, h.at())
 		}
 		for _, call := range out.Calls {
-			if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
+			if call.To == Controller {
+				h.askedController = true
+				h.m.HandleResponse(call.Seq, nil, wire.ErrPeerGone, h.at())
+			} else if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
 				h.writes = append(h.writes, call)
 			} else {
 				h.respond(call, nil)
