@@ -53,7 +53,7 @@ func (h habit) startsAtEnd() bool { return h.topic == backlogTopic }
 
 const writePause = 200 * time.Millisecond
 
-// habits returns the clients that docs/reference/remedies.md names.
+// habits returns healthy clients that resemble a fault.
 func habits() []habit {
 	const jobTime = 2 * peerStall
 	noAutoCommit := []string{"enable.auto.commit=false"}
