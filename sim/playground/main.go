@@ -36,7 +36,7 @@ type pageRequest struct {
 // pageUpdate is a message to the page: the next part of the timeline. The last one also has the run's summary,
 // plan and trace hash.
 type pageUpdate struct {
-	Timeline timeline.Increment `json:"film"`
+	Timeline timeline.Increment `json:"timeline"`
 	Story    []report.Chapter   `json:"story,omitempty"`
 	Plan     string             `json:"plan,omitempty"`
 	Hash     string             `json:"hash,omitempty"`

@@ -1,7 +1,7 @@
 "use strict";
 
 // The visitor's side of the playground. The simulator is in a worker: it lets time pass as
-// far as it is asked to, and answers with the part of the film that came of it.
+// far as it is asked to, and answers with the part of the timeline that came of it.
 
 // NEVER makes a fault possible that does not strike on its own: once in 35 years.
 const NEVER = 2 ** 40;
@@ -49,8 +49,8 @@ function begin(seed, bug) {
 class Play {
   constructor(worker) {
     this.worker = worker;
-    this.film = new Film();
-    this.page = new Page(document.querySelector("main"), this.film);
+    this.timeline = new Timeline();
+    this.page = new Page(document.querySelector("main"), this.timeline);
     this.speed = 1;
     this.runs = true;
     this.waits = true; // for the simulator
@@ -110,17 +110,17 @@ class Play {
   }
 
   run(on) {
-    this.runs = on && !this.film.verdict;
+    this.runs = on && !this.timeline.verdict;
     this.hold.textContent = this.runs ? "stop time" : "resume";
   }
 
   // pass lets as much time pass as has in the real world, for every picture.
   pass(now) {
-    if (this.film.verdict) return;
+    if (this.timeline.verdict) return;
     if (this.runs && !this.waits) {
       const real = Math.min(now - this.last, 100); // or it would leap after a rest
       this.last = now;
-      this.ask({ until: Math.round(this.film.end + real * 1e6 * this.speed), faults: this.faults.splice(0) });
+      this.ask({ until: Math.round(this.timeline.end + real * 1e6 * this.speed), faults: this.faults.splice(0) });
     }
     requestAnimationFrame((next) => this.pass(next));
   }
@@ -131,10 +131,10 @@ class Play {
   }
 
   // hear takes what the simulator says.
-  hear({ film, story, plan, hash }) {
-    const { page, film: whole } = this;
+  hear({ timeline, story, plan, hash }) {
+    const { page, timeline: whole } = this;
     const first = whole.hosts.length === 0;
-    page.add(film);
+    page.add(timeline);
     this.waits = false;
     if (first) {
       page.show(whole.partitions.indexOf("log-0"));
@@ -146,18 +146,18 @@ class Play {
       this.over(story, plan, hash);
       return;
     }
-    this.tell(film);
+    this.tell(timeline);
     const span = SHOWN * 1e9 * this.speed;
     if (this.runs) page.picture.go(whole.end - span, whole.end + span * 0.02);
   }
 
   // tell keeps beside the picture what a visitor wants to know of.
   tell({ lives, metadata, faults }) {
-    const { film, page } = this;
+    const { timeline, page } = this;
     const lines = [
-      ...(lives ?? []).filter((x) => x.state !== "recovering").map((x) => [x.at, `${film.hosts[x.node]}: ${x.text || x.state}`]),
-      ...(metadata ?? []).filter((x) => x.partition === page.picture.partition).map((x) => [x.at, film.says(x)]),
-      ...(faults ?? []).filter((x) => !["kill", "power", "pause"].includes(x.name)).map((x) => [x.at, x.hosts?.length === 1 ? `${film.hosts[x.hosts[0]]}: ${x.text}` : x.text]),
+      ...(lives ?? []).filter((x) => x.state !== "recovering").map((x) => [x.at, `${timeline.hosts[x.node]}: ${x.text || x.state}`]),
+      ...(metadata ?? []).filter((x) => x.partition === page.picture.partition).map((x) => [x.at, timeline.says(x)]),
+      ...(faults ?? []).filter((x) => !["kill", "power", "pause"].includes(x.name)).map((x) => [x.at, x.hosts?.length === 1 ? `${timeline.hosts[x.hosts[0]]}: ${x.text}` : x.text]),
     ].sort(([a], [b]) => b - a);
     if (lines.length === 0) return;
     this.happened.unshift(...lines.map(([at, text]) => ({ at, text })));
@@ -167,26 +167,26 @@ class Play {
 
   // stand says how each node is.
   stand() {
-    const { film, page } = this;
+    const { timeline, page } = this;
     const { partition } = page.picture;
-    const leader = film.metadata.last(partition)?.leader;
-    const controller = film.metadata.last(METADATA)?.leader;
+    const leader = timeline.metadata.last(partition)?.leader;
+    const controller = timeline.metadata.last(METADATA)?.leader;
     this.nodes.forEach(({ card, state, buttons }, i) => {
-      const is = film.lives.last(i)?.state ?? "down";
-      const r = film.replicas.last(replicaKey(i, partition));
-      const does = [leader === i ? `leader of ${film.partitions[partition]}` : "follower", controller === i && "controller"].filter(Boolean).join(", ");
+      const is = timeline.lives.last(i)?.state ?? "down";
+      const r = timeline.replicas.last(replicaKey(i, partition));
+      const does = [leader === i ? `leader of ${timeline.partitions[partition]}` : "follower", controller === i && "controller"].filter(Boolean).join(", ");
       state.textContent = is === "serving" ? `${does} · ${r?.highWatermark ?? 0} records committed` : is;
       card.className = `node ${is === "serving" ? "" : "down"} ${leader === i ? "leads" : ""}`;
       buttons.forEach((b, f) => {
-        b.disabled = Boolean(film.verdict) || (FAULTS[f].kind === "bit-rot" && (this.rotten ?? i + 1) !== i + 1);
+        b.disabled = Boolean(timeline.verdict) || (FAULTS[f].kind === "bit-rot" && (this.rotten ?? i + 1) !== i + 1);
       });
     });
   }
 
   // over shows what came of the run, and how to have it again.
   over(story, plan, hash) {
-    const { page, film } = this;
-    const v = film.verdict;
+    const { page, timeline } = this;
+    const v = timeline.verdict;
     const name = `pawl-${seed}.plan`;
     const copy = element("button", { className: "strong" }, "copy plan");
     copy.onclick = async () => {

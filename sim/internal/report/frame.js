@@ -9,21 +9,21 @@ const AXIS = 44;
 // Frame is one drawing: its times, its colours, and how they come onto the canvas.
 class Frame {
   constructor(picture, g, width, height) {
-    Object.assign(this, { picture, g, height, film: picture.film, from: picture.from });
+    Object.assign(this, { picture, g, height, timeline: picture.timeline, from: picture.from });
     this.left = picture.gutterWidth;
     this.right = width;
     this.scale = (this.right - this.left) / (picture.until - picture.from);
     this.step = round(80 / this.scale);
     this.colours = g && colours(picture.canvas);
-    this.until = Math.min(picture.until, picture.film.end);
+    this.until = Math.min(picture.until, picture.timeline.end);
     this.pixels = window.devicePixelRatio || 1; // to one of CSS
     this.labels = g && new Labels(g);
   }
 
-  // x is where a time is; nothing is after the film's end. What touches must do so on the
+  // x is where a time is; nothing is after the timeline's end. What touches must do so on the
   // border of a pixel.
   x(at) {
-    const x = this.left + (Math.min(at, this.film.end) - this.from) * this.scale;
+    const x = this.left + (Math.min(at, this.timeline.end) - this.from) * this.scale;
     return Math.round(x * this.pixels) / this.pixels;
   }
 
@@ -34,7 +34,7 @@ class Frame {
   // strength is 1 for what is strong, and less for what is faded.
   strength(thing) {
     const { past, chosen } = this.picture;
-    const strong = !past || past.has(thing) || thing === chosen || thing.messages?.some((m) => past.has(this.film.messages.all[m]));
+    const strong = !past || past.has(thing) || thing === chosen || thing.messages?.some((m) => past.has(this.timeline.messages.all[m]));
     return strong ? 1 : 0.16;
   }
 
@@ -91,9 +91,9 @@ function colours(canvas) {
 }
 
 // family is whose messages a message is one of.
-function family(film, m) {
+function family(timeline, m) {
   if (!m.family) {
-    if (m.from < film.nodes && m.to < film.nodes) m.family = m.kind === "Fetch" || m.kind === "Progress" ? "replication" : "metadata";
+    if (m.from < timeline.nodes && m.to < timeline.nodes) m.family = m.kind === "Fetch" || m.kind === "Progress" ? "replication" : "metadata";
     else m.family = /Group|Offset(Commit|Fetch|Delete)|FindCoordinator/.test(m.kind) ? "groups" : "clients";
   }
   return m.family;

@@ -21,7 +21,7 @@ import (
 var files embed.FS
 
 // scripts lists the page's scripts in dependency order.
-var scripts = []string{"film.js", "labels.js", "overview.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
+var scripts = []string{"timeline.js", "labels.js", "overview.js", "frame.js", "lanes.js", "svg.js", "picture.js", "page.js"}
 
 // HTML writes a timeline as a self-contained HTML page.
 func HTML(w io.Writer, f *timeline.Timeline) error {
@@ -36,7 +36,7 @@ func HTML(w io.Writer, f *timeline.Timeline) error {
 	page := strings.NewReplacer(
 		"{title}", fmt.Sprintf("pawl: seed %d", f.Seed),
 		"{style}", readEmbedded("page.css")+statetable.Style,
-		"{film}", packed,
+		"{timeline}", packed,
 		"{scripts}", code.String(),
 	)
 	_, err = page.WriteString(w, readEmbedded("page.html"))
@@ -55,7 +55,7 @@ func readEmbedded(name string) string {
 // encodeTimeline encodes a timeline and its summary as gzipped JSON in base64.
 func encodeTimeline(f *timeline.Timeline) (string, error) {
 	payload := struct {
-		Timeline *timeline.Timeline `json:"film"`
+		Timeline *timeline.Timeline `json:"timeline"`
 		Story    []Chapter          `json:"story"`
 		Overview overview           `json:"overview"`
 	}{f, Story(f), newOverview(f)}

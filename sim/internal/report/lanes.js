@@ -31,7 +31,7 @@ class FaultLane {
   }
 
   measure(picture) {
-    const all = picture.film.faults.all;
+    const all = picture.timeline.faults.all;
     pack(all.slice(this.packed).filter((fault) => fault.name === this.name), this.lasts, 16);
     this.packed = all.length;
     this.height = Math.max(1, this.lasts.length) * FaultLane.ROW;
@@ -39,14 +39,14 @@ class FaultLane {
 
   draw(f) {
     f.fill(f.colours.line, 1, f.left, this.y + 7, f.right - f.left, 1);
-    f.film.faults.visible(f.from, f.until, (fault) => {
+    f.timeline.faults.visible(f.from, f.until, (fault) => {
       if (fault.name !== this.name) return;
       const x = Math.max(f.x(fault.at), f.left);
       const width = Math.max(3, Math.min(f.x(fault.until), f.right) - x);
       const colour = this.name === HEAL_PERIOD ? f.colours.line : f.colours.fault;
       const y = this.y + fault.row * FaultLane.ROW;
       f.fill(f.picture.chosen === fault ? f.colours.pending : colour, 1, x, y + 1, width, 12);
-      const nodes = targets(fault).filter((host) => host < f.film.nodes).map((host) => f.film.hosts[host]);
+      const nodes = targets(fault).filter((host) => host < f.timeline.nodes).map((host) => f.timeline.hosts[host]);
       f.text(nodes.join(" "), x + 3, y + 11, width - 4, f.colours.ink, { size: 10 });
     });
   }
@@ -58,7 +58,7 @@ class FaultLane {
   hit(f, x, y) {
     const row = Math.floor((y - this.y) / FaultLane.ROW);
     let found;
-    f.film.faults.visible(f.time(x - 5), f.time(x + 2), (fault) => {
+    f.timeline.faults.visible(f.time(x - 5), f.time(x + 2), (fault) => {
       if (fault.name === this.name && fault.row === row) found = fault;
     });
     return found;
@@ -75,16 +75,16 @@ class MetadataLane {
   }
 
   draw(f) {
-    f.film.metadata.visible(f.picture.partition, f.from, f.until, (m, until) => {
+    f.timeline.metadata.visible(f.picture.partition, f.from, f.until, (m, until) => {
       const x = Math.max(f.x(m.at), f.left);
       const width = Math.min(f.x(until), f.right) - x;
       if (width < 0.5) return;
       const [colour, strength] = m.leader < 0 ? [f.colours.fault, 0.7] : [f.colours.ink, 0.07];
       f.fill(colour, strength, x, this.y + 4, width, 17);
       f.fill(f.colours.ink, 0.5, x, this.y + 4, 1, 17);
-      const leader = f.film.hosts[m.leader];
+      const leader = f.timeline.hosts[m.leader];
       const shorter = leader ? [`${leader}, epoch ${m.epoch}`, leader] : ["none"];
-      f.text([f.film.says(m), ...shorter], x + 4, this.y + 16, width - 6);
+      f.text([f.timeline.says(m), ...shorter], x + 4, this.y + 16, width - 6);
     });
   }
 
@@ -93,7 +93,7 @@ class MetadataLane {
   }
 
   hit(f, x) {
-    return f.film.metadata.at(f.picture.partition, f.time(x));
+    return f.timeline.metadata.at(f.picture.partition, f.time(x));
   }
 }
 
@@ -106,7 +106,7 @@ class ClientLane {
   }
 
   measure(picture) {
-    const all = picture.film.operations.all;
+    const all = picture.timeline.operations.all;
     pack(all.slice(this.packed).filter((o) => o.host === this.host), this.lasts, 4);
     this.packed = all.length;
     this.height = Math.max(1, this.lasts.length) * 8 + 8;
@@ -124,7 +124,7 @@ class ClientLane {
 
   draw(f) {
     f.fill(f.colours.line, 1, f.left, this.y + this.line, f.right - f.left, 1);
-    f.film.operations.visible(f.from, f.until, (o) => {
+    f.timeline.operations.visible(f.from, f.until, (o) => {
       if (o.host !== this.host || !f.picture.shows(o)) return;
       const x = Math.max(f.x(o.at), f.left);
       const width = Math.max(1.5, Math.min(f.x(o.until ?? Infinity), f.right) - x);
@@ -137,12 +137,12 @@ class ClientLane {
   }
 
   label(f) {
-    return [f.film.hosts[this.host], ""];
+    return [f.timeline.hosts[this.host], ""];
   }
 
   hit(f, x, y) {
     let found;
-    f.film.operations.visible(f.time(x - 2), f.time(x + 2), (o) => {
+    f.timeline.operations.visible(f.time(x - 2), f.time(x + 2), (o) => {
       if (o.host === this.host && f.picture.shows(o) && y >= this.top(o) - 1 && y < this.top(o) + 7) found = o;
     });
     return found;
@@ -178,7 +178,7 @@ class NodeLane {
 
   draw(f) {
     const { top, thick: height } = this;
-    f.film.lives.visible(this.host, f.from, f.until, (life, until) => {
+    f.timeline.lives.visible(this.host, f.from, f.until, (life, until) => {
       const x = Math.max(f.x(life.at), f.left);
       const width = Math.min(f.x(until), f.right) - x;
       if (width < 0.3) return;
@@ -205,7 +205,7 @@ class NodeLane {
   roles(f, from, end, labelled) {
     this.partitions.forEach((partition, row) => {
       const y = this.top + row * (this.bar + 1);
-      f.film.roles.visible(replicaKey(this.host, partition), from, end, (role, until) => {
+      f.timeline.roles.visible(replicaKey(this.host, partition), from, end, (role, until) => {
         const x = f.x(Math.max(role.at, from));
         const width = f.x(Math.min(until, end)) - x;
         if (width < 0.3) return;
@@ -215,7 +215,7 @@ class NodeLane {
         }
         f.fill(f.colours.leader, 1, x, y, width, this.bar);
         if (!labelled) return;
-        if (this.partitions.length > 1) f.text(f.film.partitions[partition], x + 4, y + 7, width - 6, f.colours.paper, { size: 9 });
+        if (this.partitions.length > 1) f.text(f.timeline.partitions[partition], x + 4, y + 7, width - 6, f.colours.paper, { size: 9 });
         else f.text([`leader, epoch ${role.epoch}`, "leader"], x + 5, y + 10, width - 8, f.colours.paper);
       });
     });
@@ -223,7 +223,7 @@ class NodeLane {
 
   // controller draws where the node is the active controller, between two times at which its process runs.
   controller(f, from, end) {
-    f.film.roles.visible(replicaKey(this.host, METADATA), from, end, (role, until) => {
+    f.timeline.roles.visible(replicaKey(this.host, METADATA), from, end, (role, until) => {
       const x = f.x(Math.max(role.at, from));
       const width = f.x(Math.min(until, end)) - x;
       if (role.leads && width > 0.3) f.fill(f.colours.metadata, 1, x, this.top - 4, width, 2);
@@ -233,7 +233,7 @@ class NodeLane {
   // log draws what the node logs as ticks, warnings stronger than the rest.
   log(f) {
     let last = -1;
-    f.film.lines.visible(f.from, f.until, (line) => {
+    f.timeline.lines.visible(f.from, f.until, (line) => {
       const x = Math.round(f.x(line.at));
       if (line.host !== this.host || x === last) return;
       last = x;
@@ -243,26 +243,26 @@ class NodeLane {
   }
 
   label(f, at) {
-    const name = f.film.hosts[this.host];
+    const name = f.timeline.hosts[this.host];
     if (at === null) return [name, ""];
-    const role = f.film.roles.at(replicaKey(this.host, f.picture.partition), at);
-    const state = f.film.state(this.host, at);
+    const role = f.timeline.roles.at(replicaKey(this.host, f.picture.partition), at);
+    const state = f.timeline.state(this.host, at);
     return [name, state !== "serving" || !role ? state : role.leads ? "leader" : "follower"];
   }
 
   hit(f, x, y) {
     if (y >= this.top + this.thick) {
       let found;
-      f.film.lines.visible(f.time(x - 3), f.time(x + 3), (line) => {
+      f.timeline.lines.visible(f.time(x - 3), f.time(x + 3), (line) => {
         if (line.host === this.host) found = line;
       });
       if (found) return found;
     }
     const at = f.time(x);
-    const life = f.film.lives.at(this.host, at);
+    const life = f.timeline.lives.at(this.host, at);
     const row = Math.floor((y - this.top) / (this.bar + 1));
     const partition = this.partitions[Math.max(0, Math.min(row, this.partitions.length - 1))];
-    return (life?.state === "serving" && f.film.replica(this.host, partition, at)) || life;
+    return (life?.state === "serving" && f.timeline.replica(this.host, partition, at)) || life;
   }
 }
 
@@ -288,7 +288,7 @@ class LogLane {
     const y = (offset) => bottom - ((offset - low) / (high - low)) * (this.height - 14);
     f.fill(f.colours.line, 1, f.left, bottom, f.right - f.left, 1);
     let [first, last] = [-1, -1]; // offsets that were written last
-    f.film.replicas.visible(key, f.from, f.until, (r, until) => {
+    f.timeline.replicas.visible(key, f.from, f.until, (r, until) => {
       const x = Math.max(f.x(r.at), f.left);
       const width = Math.min(f.x(until), f.right) - x;
       if (width < 0.3) return;
@@ -307,12 +307,12 @@ class LogLane {
   }
 
   label(f, at) {
-    const r = at !== null && f.film.replica(this.node, f.picture.partition, at);
-    return [f.film.hosts[this.node], r ? `${r.highWatermark ?? 0} of ${r.logEnd}` : ""];
+    const r = at !== null && f.timeline.replica(this.node, f.picture.partition, at);
+    return [f.timeline.hosts[this.node], r ? `${r.highWatermark ?? 0} of ${r.logEnd}` : ""];
   }
 
   hit(f, x) {
-    return f.film.replica(this.node, f.picture.partition, f.time(x));
+    return f.timeline.replica(this.node, f.picture.partition, f.time(x));
   }
 }
 
@@ -330,7 +330,7 @@ class DiskLane {
     const bottom = this.y + this.height - 4;
     const [durable, pending] = f.picture.bytes(f);
     f.fill(f.colours.line, 1, f.left, bottom, f.right - f.left, 1);
-    f.film.disks.visible(this.node, f.from, f.until, (d, until) => {
+    f.timeline.disks.visible(this.node, f.from, f.until, (d, until) => {
       const x = Math.max(f.x(d.at), f.left);
       const width = Math.min(f.x(until), f.right) - x;
       if (width < 0.3) return;
@@ -349,13 +349,13 @@ class DiskLane {
   }
 
   label(f, at) {
-    const d = at !== null && f.film.disks.at(this.node, at);
-    return [f.film.hosts[this.node], d ? `${kilobytes(d.durable)} + ${kilobytes(d.pending)}` : ""];
+    const d = at !== null && f.timeline.disks.at(this.node, at);
+    return [f.timeline.hosts[this.node], d ? `${kilobytes(d.durable)} + ${kilobytes(d.pending)}` : ""];
   }
 
   hit(f, x, y) {
     const jobs = y < this.y + 12 ? f.picture.jobs(f, this.node) : [];
-    return jobs.findLast((job) => f.x(job.at) <= x + 2 && f.x(job.until ?? Infinity) >= x - 2) ?? f.film.disks.at(this.node, f.time(x));
+    return jobs.findLast((job) => f.x(job.at) <= x + 2 && f.x(job.until ?? Infinity) >= x - 2) ?? f.timeline.disks.at(this.node, f.time(x));
   }
 }
 

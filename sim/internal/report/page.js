@@ -1,11 +1,11 @@
 "use strict";
 
 // Page is a picture with what one needs to look around in it: above it what is shown,
-// beside it what was chosen, in words. It fills an element. add takes more of the film as
+// beside it what was chosen, in words. It fills an element. add takes more of the timeline as
 // it comes. With scrolls, the picture is as high as its lanes and the document scrolls.
 class Page {
-  constructor(root, film, { scrolls = false } = {}) {
-    this.film = film;
+  constructor(root, timeline, { scrolls = false } = {}) {
+    this.timeline = timeline;
     this.tools = element("div", { className: "tools" });
     this.canvas = element("canvas", { tabIndex: 0 });
     this.about = element("section");
@@ -13,16 +13,16 @@ class Page {
     this.legend = legend();
     this.aside = element("aside", {}, this.about, ...(scrolls ? [this.legend, this.story] : [this.story, this.legend]));
     this.tip = element("div", { className: "tip", hidden: true });
-    root.classList.add("film");
+    root.classList.add("timeline");
     root.append(this.tools, this.canvas, this.aside, this.tip);
-    this.picture = new Picture(this.canvas, film);
+    this.picture = new Picture(this.canvas, timeline);
     this.picture.grows = scrolls;
     this.listen();
     this.offer();
   }
 
   add(part) {
-    this.film.add(part);
+    this.timeline.add(part);
     if (part.hosts?.length || part.partitions?.length) this.offer();
     if (part.verdict?.check) {
       this.legend.open = false; // leave room for the causes
@@ -47,7 +47,7 @@ class Page {
 
   // begin shows what is of most interest: what went wrong, or else everything.
   begin() {
-    const v = this.film.verdict;
+    const v = this.timeline.verdict;
     if (v?.check) {
       this.choose(v);
       // A violation without causes, such as one of a final check, is shown with the whole run.
@@ -59,7 +59,7 @@ class Page {
     }
     this.choose(null);
     this.show(v?.partition ?? METADATA);
-    this.picture.go(0, this.film.end * 1.02);
+    this.picture.go(0, this.timeline.end * 1.02);
   }
 
   // span shows the time between two instants, with margins.
@@ -77,19 +77,19 @@ class Page {
 
   // offer makes the choices above the picture.
   offer() {
-    const { picture, film } = this;
-    const options = film.partitions.map((name, i) => element("option", { value: i }, name));
+    const { picture, timeline } = this;
+    const options = timeline.partitions.map((name, i) => element("option", { value: i }, name));
     this.partitions = element("select", { title: "partition to show" }, ...options, element("option", { value: -1 }, "all partitions"));
     this.partitions.value = picture.all ? -1 : picture.partition;
     this.partitions.onchange = () => this.show(Number(this.partitions.value));
     const families = FAMILIES.map((name) => choice(picture.families.has(name), [swatch(name), name], (on) => toggle(picture.families, name, on)));
     const whole = element("button", { title: "key 0" }, "whole run");
-    whole.onclick = () => picture.go(0, film.end * 1.02);
-    const violation = element("button", { hidden: !film.verdict?.check, onclick: () => this.begin() }, "violation");
+    whole.onclick = () => picture.go(0, timeline.end * 1.02);
+    const violation = element("button", { hidden: !timeline.verdict?.check, onclick: () => this.begin() }, "violation");
     const save = element("button", { title: "save the timeline as SVG" }, "SVG");
     save.onclick = () => {
       const href = URL.createObjectURL(new Blob([picture.svg()], { type: "image/svg+xml" }));
-      element("a", { href, download: `pawl-${film.seed}.svg` }).click();
+      element("a", { href, download: `pawl-${timeline.seed}.svg` }).click();
       URL.revokeObjectURL(href);
     };
     const theme = element("button", { title: "light or dark" }, "◐");
@@ -106,16 +106,16 @@ class Page {
   // choose makes a thing's past strong, and says in words what it is. Without one nothing
   // is chosen.
   choose(thing) {
-    const { picture, film } = this;
+    const { picture, timeline } = this;
     picture.chosen = thing ?? null;
-    picture.past = thing && !["fault", "line", "life", "disk", "metadata"].includes(thing.type) ? film.past(thing) : null;
+    picture.past = thing && !["fault", "line", "life", "disk", "metadata"].includes(thing.type) ? timeline.past(thing) : null;
     if (thing?.type === "verdict") this.show(thing.partition >= 0 ? thing.partition : METADATA);
     this.about.replaceChildren(...(thing ? this.describe(thing) : [element("p", { className: "faint" }, HELP)]));
     picture.draw();
   }
 
   describe(thing) {
-    const [title, rows] = words(this.film, thing);
+    const [title, rows] = words(this.timeline, thing);
     const list = rows
       .filter(([, value]) => value !== undefined && value !== "")
       .flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value.type ? this.link(value) : String(value))]);
@@ -124,7 +124,7 @@ class Page {
 
   // link is a thing in a few words that can be chosen.
   link(thing) {
-    const link = element("span", { className: "link" }, brief(this.film, thing));
+    const link = element("span", { className: "link" }, brief(this.timeline, thing));
     link.onclick = () => {
       this.choose(thing);
       this.reveal(thing);
@@ -199,7 +199,7 @@ class Page {
     const thing = picture.hit(e.offsetX, e.offsetY);
     tip.hidden = !thing;
     if (!thing) return;
-    const text = brief(this.film, thing);
+    const text = brief(this.timeline, thing);
     tip.textContent = text.length > 150 ? `${text.slice(0, 150)}…` : text; // a click tells all
     tip.style.left = `${Math.max(0, Math.min(e.clientX + 14, this.canvas.clientWidth - tip.offsetWidth - 8))}px`;
     tip.style.top = `${Math.min(e.clientY + 16, innerHeight - tip.offsetHeight - 8)}px`;
@@ -222,13 +222,13 @@ const KEYS = {
   ArrowDown: (page) => page.picture.zoom(1 / 0.7),
   "+": (page) => page.picture.zoom(0.7),
   "-": (page) => page.picture.zoom(1 / 0.7),
-  0: (page) => page.picture.go(0, page.film.end * 1.02),
+  0: (page) => page.picture.go(0, page.timeline.end * 1.02),
   Escape: (page) => page.choose(null),
 };
 
 // brief is a thing in one line.
-function brief(film, x) {
-  const host = (i) => film.hosts[i] ?? "simulator";
+function brief(timeline, x) {
+  const host = (i) => timeline.hosts[i] ?? "simulator";
   const text = x.text ? ` ${x.text}` : "";
   switch (x.type) {
     case "message":
@@ -240,9 +240,9 @@ function brief(film, x) {
     case "operation":
       return `client ${x.client}:${text}`;
     case "replica":
-      return `${host(x.node)} ${x.leads ? "leads" : "follows"} ${film.partitions[x.partition]}, epoch ${x.epoch}: high watermark ${x.highWatermark ?? 0}, log end ${x.logEnd}`;
+      return `${host(x.node)} ${x.leads ? "leads" : "follows"} ${timeline.partitions[x.partition]}, epoch ${x.epoch}: high watermark ${x.highWatermark ?? 0}, log end ${x.logEnd}`;
     case "metadata":
-      return `${film.partitions[x.partition]}: ${film.says(x)}`;
+      return `${timeline.partitions[x.partition]}: ${timeline.says(x)}`;
     case "life":
       return `${host(x.node)} ${x.state}${x.text ? `: ${x.text}` : ""}`;
     case "disk":
@@ -256,15 +256,15 @@ function brief(film, x) {
 
 // words are a title for a thing, and what there is to say of it: names with texts, or with
 // other things.
-function words(film, x) {
-  const names = (list) => list?.map((i) => film.hosts[i]).join(" ");
-  const partitions = x.partitions?.map((i) => film.partitions[i]).join(" ");
+function words(timeline, x) {
+  const names = (list) => list?.map((i) => timeline.hosts[i]).join(" ");
+  const partitions = x.partitions?.map((i) => timeline.partitions[i]).join(" ");
   const rows = [["at", time(x.at)]];
   const lasted = x.until > x.at ? duration(x.until - x.at) : undefined;
   switch (x.type) {
     case "message":
       rows.push([x.fate ?? "in flight", lasted && `after ${lasted}`], ["content", x.text], ["partitions", partitions], ["size", `${x.bytes} bytes`]);
-      if (x.answers) rows.push(["request", film.messages.all[x.answers - 1]]);
+      if (x.answers) rows.push(["request", timeline.messages.all[x.answers - 1]]);
       break;
     case "job":
       rows.push(["duration", lasted], ["action", x.text], ["size", x.bytes && `${x.bytes} bytes`], ["error", x.error]);
@@ -274,21 +274,21 @@ function words(film, x) {
       break;
     case "operation":
       rows.push(["duration", lasted ?? "never completed"], ["outcome", x.outcome], ["operation", x.text], ["linearization", place(x)]);
-      for (const m of x.messages ?? []) rows.push(["message", film.messages.all[m]]);
+      for (const m of x.messages ?? []) rows.push(["message", timeline.messages.all[m]]);
       break;
     case "replica":
       rows.push(["epoch", x.epoch], ["log start", x.logStart ?? 0], ["high watermark", x.highWatermark ?? 0], ["synced", x.onDisk ?? 0], ["log end", x.logEnd], ["corruption", x.damage]);
       break;
     case "verdict":
       rows.push(["found", x.text]);
-      for (const o of x.operations ?? []) rows.push(["operation", film.operations.all[o]]);
+      for (const o of x.operations ?? []) rows.push(["operation", timeline.operations.all[o]]);
       break;
     default:
       rows.push(["", x.text]);
   }
-  const cause = film.cause(x.cause);
+  const cause = timeline.cause(x.cause);
   if (cause) rows.push(["cause", cause]);
-  return [brief(film, { ...x, text: "", error: "" }).replace(/:\s*$/, ""), rows];
+  return [brief(timeline, { ...x, text: "", error: "" }).replace(/:\s*$/, ""), rows];
 }
 
 function place(o) {

@@ -1,12 +1,12 @@
 "use strict";
 
-// Picture draws on a canvas what a film has between two times: faults, a line for each
+// Picture draws on a canvas what a timeline has between two times: faults, a line for each
 // host with the messages between them, the logs of one partition, and disks. Whoever has
 // it sets the fields below and calls draw.
 class Picture {
-  constructor(canvas, film) {
+  constructor(canvas, timeline) {
     this.canvas = canvas;
-    this.film = film;
+    this.timeline = timeline;
     this.from = 0; // the times at the left and right edges
     this.until = 1e9;
     this.partition = METADATA; // whose leader and logs are shown
@@ -48,7 +48,7 @@ class Picture {
   // fitGutter makes room for every lane's name and, on a wide canvas, for its state at the pointer.
   fitGutter(g, width) {
     const ruler = new Labels(g);
-    const names = this.lanes.map((lane) => ruler.width(lane.label({ film: this.film, picture: this }, null)[0]));
+    const names = this.lanes.map((lane) => ruler.width(lane.label({ timeline: this.timeline, picture: this }, null)[0]));
     this.gutterWidth = Math.ceil(Math.max(width < 600 ? 0 : 140, Math.max(...names) + 24));
   }
 
@@ -63,14 +63,14 @@ class Picture {
   // place gives every lane its place from top to bottom, stretching some to fill a height. It returns the
   // height that they take.
   place(height) {
-    const { film } = this;
-    const hosts = film.hosts.map((_, i) => i);
-    const nodes = hosts.filter((i) => i < film.nodes);
-    const clients = hosts.filter((i) => i >= film.nodes);
+    const { timeline } = this;
+    const hosts = timeline.hosts.map((_, i) => i);
+    const nodes = hosts.filter((i) => i < timeline.nodes);
+    const clients = hosts.filter((i) => i >= timeline.nodes);
     const detail = this.shown().length === 1;
-    const replicas = detail ? nodes.filter((i) => film.replicas.last(replicaKey(i, this.partition))) : [];
-    const partition = film.partitions[this.partition];
-    const faults = [...new Set(film.faults.all.map((fault) => fault.name))].sort();
+    const replicas = detail ? nodes.filter((i) => timeline.replicas.last(replicaKey(i, this.partition))) : [];
+    const partition = timeline.partitions[this.partition];
+    const faults = [...new Set(timeline.faults.all.map((fault) => fault.name))].sort();
     // Each group has a title, in a long and a short wording.
     const groups = [
       [["Injected faults"], faults.map((name) => this.lane(`fault ${name}`, () => new FaultLane(name)))],
@@ -86,7 +86,7 @@ class Picture {
     for (const lane of all) lane.measure(this);
     const spare = height - AXIS - 8 - 22 * groups.length - all.reduce((sum, lane) => sum + lane.height, 0);
     const elastic = all.filter((lane) => lane.stretch);
-    for (const lane of elastic) lane.stretch(Math.max(this.grows && film.verdict?.check ? 16 : 0, Math.min(130, spare / elastic.length)));
+    for (const lane of elastic) lane.stretch(Math.max(this.grows && timeline.verdict?.check ? 16 : 0, Math.min(130, spare / elastic.length)));
     let y = AXIS;
     for (const [title, lanes] of groups) {
       if (lanes.length === 0) continue;
@@ -112,13 +112,13 @@ class Picture {
 
   // shown are the partitions of which it is shown who leads.
   shown() {
-    return this.all ? this.film.partitions.map((_, i) => i) : [this.partition];
+    return this.all ? this.timeline.partitions.map((_, i) => i) : [this.partition];
   }
 
   // shows says whether a message, a job or an operation is to be seen.
   shows(thing) {
     if (this.past?.has(thing) || thing === this.chosen) return true;
-    if (thing.type === "message" && !this.families.has(family(this.film, thing))) return false;
+    if (thing.type === "message" && !this.families.has(family(this.timeline, thing))) return false;
     if (this.all) return true;
     return thing.type === "operation" ? thing.partition === this.partition : Boolean(thing.partitions?.includes(this.partition));
   }
@@ -141,7 +141,7 @@ class Picture {
 
   // struck draws behind every node when a fault has it.
   struck(f) {
-    f.film.faults.visible(f.from, f.until, (fault) => {
+    f.timeline.faults.visible(f.from, f.until, (fault) => {
       const x = f.x(fault.at);
       for (const lane of this.lanes) {
         if (lane.thick && targets(fault).includes(lane.host)) f.fill(f.colours.struck, 1, x, lane.y, Math.max(2, f.x(fault.until) - x), lane.height);
@@ -167,7 +167,7 @@ class Picture {
 
   // phases draws the phases of a finished run above the times, to the left of right.
   phases(f, right) {
-    const { run, end } = this.film;
+    const { run, end } = this.timeline;
     if (!run?.loadStart) return;
     const phases = [
       [0, run.loadStart, ["set-up"]],
@@ -199,9 +199,9 @@ class Picture {
     this.lines = [];
     const last = new Map();
     const styles = new Map();
-    this.film.messages.visible(f.from, f.until, (m) => {
+    this.timeline.messages.visible(f.from, f.until, (m) => {
       if (!this.shows(m)) return;
-      const colour = family(this.film, m);
+      const colour = family(this.timeline, m);
       const strength = f.strength(m);
       const style = PLACES[colour] * 4 + (m.fate === "late" ? 2 : 0) + (strength < 1 ? 0 : 1);
       const x1 = f.x(m.at);
@@ -290,13 +290,13 @@ class Picture {
   // order draws a line through the operations that were judged together with the one that
   // was chosen or accused, in the order in which the judge would have them take effect.
   order(f) {
-    const { film, chosen } = this;
-    const o = chosen?.type === "verdict" ? film.operations.all[chosen.operations?.[0]] : chosen;
+    const { timeline, chosen } = this;
+    const o = chosen?.type === "verdict" ? timeline.operations.all[chosen.operations?.[0]] : chosen;
     if (!o?.order) return;
     const lanes = new Map(this.lanes.filter((l) => l instanceof ClientLane).map((l) => [l.host, l]));
     const { g } = f;
     g.beginPath();
-    for (const [i, { host, point, row }] of film.order(o.order).entries()) {
+    for (const [i, { host, point, row }] of timeline.order(o.order).entries()) {
       const [x, y] = [f.x(point), lanes.get(host).top({ row }) + 3];
       f.fill(f.colours.leader, 1, x - 1.5, y - 4, 3, 8);
       if (i === 0) g.moveTo(x, y);
@@ -310,7 +310,7 @@ class Picture {
   // verdict draws a flag with what went wrong, and a mark where. It returns the left edge of the flag, or
   // the right edge of the frame if there is none.
   verdict(f) {
-    const v = this.film.verdict;
+    const v = this.timeline.verdict;
     if (!v?.check || v.at < f.from || v.at > f.until) return f.right;
     const x = f.x(v.at);
     const label = [`Violated: ${v.check}`].find((text) => f.labels.width(text) + 14 < f.right) ?? "Violation";
@@ -328,8 +328,8 @@ class Picture {
   // name is what a message is, and what it says of the partition if that is short.
   name(m) {
     if (m.kind === "QuorumMessages") return m.text.split(" ")[0];
-    const says = (m.text ?? "").split(", ").find((part) => part.startsWith(this.film.partitions[this.partition]));
-    const rest = says?.slice(this.film.partitions[this.partition].length) ?? "";
+    const says = (m.text ?? "").split(", ").find((part) => part.startsWith(this.timeline.partitions[this.partition]));
+    const rest = says?.slice(this.timeline.partitions[this.partition].length) ?? "";
     if (m.answers) return rest.length > 1 && rest.length < 40 ? rest.trim() : `${m.kind} response`;
     return rest.length < 24 ? m.kind + rest : m.kind;
   }
@@ -345,8 +345,8 @@ class Picture {
   offsets(f) {
     if (f.offsets) return f.offsets;
     let [low, high] = [Infinity, 0];
-    for (let node = 0; node < this.film.nodes; node++) {
-      this.film.replicas.visible(replicaKey(node, this.partition), f.from, f.until, (r) => {
+    for (let node = 0; node < this.timeline.nodes; node++) {
+      this.timeline.replicas.visible(replicaKey(node, this.partition), f.from, f.until, (r) => {
         low = Math.min(low, r.highWatermark ?? 0);
         high = Math.max(high, r.logEnd);
       });
@@ -359,8 +359,8 @@ class Picture {
   // jobs are those of a node that are to be seen.
   jobs(f, node) {
     if (!f.jobs) {
-      f.jobs = this.film.hosts.map(() => []);
-      this.film.jobs.visible(f.from, f.until, (job) => {
+      f.jobs = this.timeline.hosts.map(() => []);
+      this.timeline.jobs.visible(f.from, f.until, (job) => {
         if (this.shows(job)) f.jobs[job.node].push(job);
       });
     }
@@ -371,8 +371,8 @@ class Picture {
   bytes(f) {
     if (f.bytes) return f.bytes;
     f.bytes = [1, 1];
-    for (let node = 0; node < this.film.nodes; node++) {
-      this.film.disks.visible(node, f.from, f.until, (d) => {
+    for (let node = 0; node < this.timeline.nodes; node++) {
+      this.timeline.disks.visible(node, f.from, f.until, (d) => {
         f.bytes = [Math.max(f.bytes[0], d.durable), Math.max(f.bytes[1], d.pending)];
       });
     }
@@ -412,9 +412,9 @@ class Picture {
     this.go(this.from + by, this.until + by);
   }
 
-  // go shows what is between two times, within the film.
+  // go shows what is between two times, within the timeline.
   go(from, until) {
-    const room = Math.max(this.film.end, 1000);
+    const room = Math.max(this.timeline.end, 1000);
     const span = Math.min(Math.max(until - from, 2000), room * 1.04);
     from = Math.max(-room * 0.01, Math.min(from, room * 1.03 - span));
     [this.from, this.until] = [from, from + span];

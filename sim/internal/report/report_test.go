@@ -44,9 +44,9 @@ func TestThePageHoldsTheRunAndNeedsNothingElse(t *testing.T) {
 	if err := HTML(&page, &lost); err != nil {
 		t.Fatal(err)
 	}
-	parts := regexp.MustCompile(`id="film">([^<]+)<`).FindStringSubmatch(page.String())
+	parts := regexp.MustCompile(`id="timeline">([^<]+)<`).FindStringSubmatch(page.String())
 	if parts == nil {
-		t.Fatal("there is no film in it")
+		t.Fatal("there is no timeline in it")
 	}
 	z, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(parts[1])))
 	if err != nil {

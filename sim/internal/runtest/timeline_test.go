@@ -12,7 +12,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/swarm"
 )
 
-// add applies a Part to a timeline, as film.js does.
+// add applies a Part to a timeline, as timeline.js does.
 func add(f *timeline.Timeline, p timeline.Increment) {
 	whole, part := reflect.ValueOf(f).Elem(), reflect.ValueOf(p.Timeline)
 	places := map[string]reflect.Value{"messages": whole.FieldByName("Messages"), "jobs": whole.FieldByName("Jobs"),

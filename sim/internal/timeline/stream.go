@@ -8,13 +8,13 @@ import "github.com/pawlbroker/pawl/broker/clock"
 // ended.
 type Streamer struct {
 	Timeline Timeline
-	sent     Timeline // Film as of the previous Increment; gives the lengths of its lists
+	sent     Timeline // as of the previous Increment; gives the lengths of its lists
 	// The indexes of the entries that were open as of the previous Increment.
 	openMessages, openJobs, openOperations []int
 }
 
 // Increment holds the entries of a timeline that were added or changed since the previous Increment.
-// It shares memory with the Timeline. film.js in package report reads its JSON form.
+// It shares memory with the Timeline. timeline.js in package report reads its JSON form.
 type Increment struct {
 	Timeline
 	Now     clock.Instant `json:"now"`

@@ -1,5 +1,5 @@
 // Package timeline records the timeline of a simulated run: node and replica states, messages,
-// disk jobs, faults and client operations. Film is the timeline, a Recorder appends to it
+// disk jobs, faults and client operations. A Timeline holds them, a Recorder appends to it
 // during the run, and a Streamer sends it in increments. Package report renders it. The timeline ends with
 // the run's Verdict, which locates the failure, if there is one.
 //
@@ -16,7 +16,7 @@ import (
 // lists. Hosts lists the nodes first and then the client machines. The lists are appended
 // to in time order, and an entry changes only to record how it ended.
 //
-// film.js in package report reads its JSON form.
+// timeline.js in package report reads its JSON form.
 type Timeline struct {
 	Seed  uint64   `json:"seed"`
 	Nodes int      `json:"nodes"`

@@ -1,6 +1,6 @@
 "use strict";
 
-// A film is a run of pawl's simulator as data. It comes in parts, of this form:
+// A timeline is a run of pawl's simulator as data. It comes in parts, of this form:
 //
 //   {
 //     seed: 7, nodes: 3,                   // the first part says so
@@ -34,9 +34,9 @@
 // controller.
 const METADATA = 0;
 
-// Film keeps a film so that what there is between two times is found at once. Each thing
+// Timeline keeps a timeline so that what there is between two times is found at once. Each thing
 // in it gets a `type`, which is its list's name in the singular.
-class Film {
+class Timeline {
   constructor() {
     this.nodes = 0;
     this.hosts = [];

@@ -8,7 +8,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/plan"
 )
 
-func TestTheFilmDoesNotChangeTheRun(t *testing.T) {
+func TestTheTimelineDoesNotChangeTheRun(t *testing.T) {
 	for seed := range uint64(8) {
 		cfg := drawn(t, seed, small)
 		var f timeline.Timeline
@@ -17,13 +17,13 @@ func TestTheFilmDoesNotChangeTheRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		if unseen := run(t, seed, cfg); recorded.Hash != unseen.Hash {
-			t.Errorf("seed %d: hash %016x, and %016x when nobody films", seed, recorded.Hash, unseen.Hash)
+			t.Errorf("seed %d: hash %016x, and %016x without a recorder", seed, recorded.Hash, unseen.Hash)
 		}
 		if f.Verdict.Verdict != recorded.Verdict || f.Verdict.At != recorded.At || len(f.Faults) != len(recorded.Plan.Faults) {
-			t.Errorf("seed %d: the film ends with %+v after %d faults; the run with %s", seed, f.Verdict, len(f.Faults), recorded.Explain())
+			t.Errorf("seed %d: the timeline ends with %+v after %d faults; the run with %s", seed, f.Verdict, len(f.Faults), recorded.Explain())
 		}
 		if len(f.Messages) == 0 || len(f.Replicas) == 0 || len(f.Disks) == 0 || len(f.Operations) == 0 {
-			t.Errorf("seed %d: the film lacks something", seed)
+			t.Errorf("seed %d: the timeline lacks something", seed)
 		}
 		for _, m := range f.Messages {
 			if max(m.From, m.To) >= len(f.Hosts) {
