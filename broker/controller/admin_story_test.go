@@ -32,7 +32,7 @@ func (s *adminStory) tell(lines []string) (records []metadata.Record, out string
 	switch s.d.Cmd {
 	case "brokers": // as they are from now on; one a line: node [rack] [fenced] [stops]
 		records = s.brokers(lines)
-	case "partition": // as it is from now on; one a line: topic index [replicas=1/2] [isr=1/2] [elr=3] [known=1] [leader=1] [adding=4] [removing=2]
+	case "partition": // as it is from now on; one a line: topic index [replicas=1/2] [isr=1/2] [elr=3] [known=1] [leader=1] [adding=4] [removing=2] [behind=1]
 		records = s.partitions(lines)
 	case "show": // the partitions of a topic, or what is set for every broker and each
 		s.show(lines)
@@ -129,6 +129,8 @@ func (s *adminStory) partitions(lines []string) (records []metadata.Record) {
 			case "leader":
 				p.Leader = number32[metadata.NodeID](value)
 				p.LeaderEpoch++
+			case "behind":
+				p.Quorum.MaxBehind = int16(number32[int32](value))
 			case "adding":
 				p.Adding = nodeList(value)
 			case "removing":
@@ -209,6 +211,12 @@ func (s *adminStory) incremental(lines []string) []metadata.Record {
 		f := strings.Fields(l)
 		kind, name := resourceOf(f[0])
 		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
+		if s.d.HasArg("now") {
+			wire.SetTag(&r.UnknownTags, wire.TagTrashSkip, 1)
+		}
+		if s.d.HasArg("effects") {
+			wire.AskForEffects(&r.UnknownTags)
+		}
 		for _, w := range f[1:] {
 			op, rest, _ := strings.Cut(w, ":")
 			name, value, has := strings.Cut(rest, "=")
@@ -224,6 +232,10 @@ func (s *adminStory) incremental(lines []string) []metadata.Record {
 	r := s.decide(req)
 	for _, t := range r.Response.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		s.say(t.ErrorCode, t.ErrorMessage, "%d:%s", t.ResourceType, t.ResourceName)
+		effects, _ := wire.EffectsOf(&t.UnknownTags)
+		for _, effect := range effects {
+			fmt.Fprintln(&s.b, "effect:", effect)
+		}
 	}
 	return r.Records
 }

@@ -26,7 +26,7 @@ func (s *adminStory) tellLifecycle(lines []string) (records []metadata.Record, o
 		}
 	}
 	switch s.d.Cmd {
-	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [cluster=x] [port=1] [rack=r] [level=22] [damaged=topic/0]...
+	case "start": // one broker a line: node process=1 [previous=3] [directory=1] [kept-logs] [cluster=x] [port=1] [rack=r] [level=22] [damaged=topic/0]...
 		each(s.start)
 	case "heartbeat": // one broker a line: node [epoch=1] [offset=1] [fence] [stop] [full] [damaged=topic/0]...; caught up if nothing is said
 		each(s.heartbeat)
@@ -97,6 +97,9 @@ func (s *adminStory) start(words []string) []metadata.Record {
 	}
 	if d, ok := o["directory"]; ok {
 		req.LogDirs = [][16]byte{{byte(number32[int32](d))}}
+	}
+	if _, ok := o["kept-logs"]; ok {
+		wire.SetTag(&req.UnknownTags, wire.TagKeptLogs, 1)
 	}
 	if r, ok := o["rack"]; ok {
 		req.Rack = &r

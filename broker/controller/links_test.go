@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/pawlbroker/pawl/broker/link/linkwire"
@@ -41,5 +42,14 @@ func TestAnUpdateDoesNotUndoAnotherUnseen(t *testing.T) {
 		if err := lc.decide(nil); (err != nil) != c.rejected {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestLinkWithAReadOnlyMirrorIsNotDeleted(t *testing.T) {
+	l, topic := &metadata.Link{ID: 1, Name: "l", Epoch: 1, State: metadata.LinkActive}, metadata.TopicID{1}
+	image := applied(metadata.Image{}, l, &metadata.AddTopic{ID: topic, Name: "t"}, &metadata.Mirror{Topic: topic, Link: 1, State: metadata.MirrorActive})
+	lc := &linkChange{sequence: new(Controller).newSequence(image), req: &linkwire.Change{Action: linkwire.Delete, Name: "l"}}
+	if err := lc.decide(nil); !errors.Is(err, metadata.ErrPolicyViolation) {
+		t.Errorf("got %v, want a policy violation", err)
 	}
 }

@@ -133,3 +133,14 @@ func TestFirstReportOfAFullDirectoryMovesLeaders(t *testing.T) {
 	c.report(&dirreport.Report{Dirs: []metadata.LogDir{{ID: firstDir.ID, Full: true}, secondDir}})
 	c.expect(0, "leader=2 isr=[1 2] elr=[] offline=false")
 }
+
+func TestRegistrationReportsAFailedDirectory(t *testing.T) {
+	c, controller := newDirsCluster(t), New(DefaultConfig())
+	c.apply(controller.Fence(c.image, []metadata.NodeID{1}).Records...)
+	req := &kmsg.BrokerRegistrationRequest{
+		BrokerID: 1, IncarnationID: [16]byte{1}, Listeners: []kmsg.BrokerRegistrationRequestListener{{Host: "h", Port: 9092}},
+	}
+	wire.SetTagBytes(&req.UnknownTags, dirreport.Tag, c.request(failedSecondDir).Encode())
+	c.apply(controller.RegisterBroker(c.image, req).Records...)
+	c.expect(2, "leader=-1 isr=[] elr=[1] offline=true")
+}

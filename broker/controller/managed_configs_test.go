@@ -27,9 +27,10 @@ func TestManagedConfigsAreKept(t *testing.T) {
 		&metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: metadata.LastBackupConfig, Value: "7"},
 	}
 	isPending, forever := metadata.Config{Name: pending, Value: "true"}, metadata.Config{Name: "retention.ms", Value: "-1"}
+	copied := metadata.Config{Name: "max.message.bytes", Value: "5000000"}
 	records = append(records, topic(1, "partial", metadata.Config{Name: id, Value: "1/t/unfinished"}, isPending, forever)...)
 	records = append(records, topic(2, "released", metadata.Config{Name: id, Value: "1/t"}, isPending)...)
-	records = append(records, topic(3, "mirror", metadata.Config{Name: "retention.bytes", Value: "5"}, forever)...)
+	records = append(records, topic(3, "mirror", copied, metadata.Config{Name: "retention.bytes", Value: "5"}, forever)...)
 	records = append(records, &metadata.Mirror{Topic: metadata.TopicID{3}, Link: 1, State: metadata.MirrorActive, Local: []string{"retention.bytes"}})
 	image, _, err := metadata.Apply(metadata.Image{}, 1, records)
 	if err != nil {
@@ -44,7 +45,7 @@ func TestManagedConfigsAreKept(t *testing.T) {
 	}{
 		{"", true, "", "[{pawl.backup.history backups/1} {pawl.backup.last.time.ms 7}]"},
 		{"", false, "pawl.backup.history pawl.backup.last.time.ms", "[{log.retention.ms 5}]"},
-		{"mirror", true, "", "[{retention.bytes -1} {retention.ms -1}]"}, // the first deletes nothing until the link replaces it
+		{"mirror", true, "", "[{max.message.bytes 5000000} {retention.bytes -1} {retention.ms -1}]"}, // the second deletes nothing until the link replaces it
 		{"partial", true, "retention.bytes=9", "[{pawl.restore.id 1/t/unfinished} {pawl.restore.pending true} {retention.bytes 9}]"},
 		{"partial", true, pending + "=false", rejected},
 		{"partial", false, pending, rejected},

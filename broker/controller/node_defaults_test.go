@@ -144,3 +144,91 @@ func TestAHigherMinISROfANodeMakesNoPartitionUnwritable(t *testing.T) {
 	c.start(3, metadata.ControllerRole)
 	c.expect("min.insync.replicas", "2")
 }
+
+// The default minimum of three replicas rises to 2 with LevelSafeDefaults.
+func TestMinISRAcrossAnUpgrade(t *testing.T) {
+	all := []metadata.NodeID{1, 2, 3}
+	for name, tc := range map[string]struct {
+		settings  []string // of the brokers
+		published string
+		isr       []metadata.NodeID
+		want      [3]int // with the new level, after a heartbeat, and after one with a full ISR
+	}{
+		"default":                       {nil, "", all, [3]int{2, 2, 2}},
+		"default that would stop it":    {nil, "", all[:1], [3]int{1, 1, 2}},
+		"1 that is not yet published":   {[]string{"min.insync.replicas=1"}, "", all, [3]int{1, 1, 1}},
+		"3 that is published":           {[]string{"min.insync.replicas=3"}, "3", all, [3]int{3, 3, 3}},
+		"2 that the files have dropped": {nil, "2", all[:1], [3]int{2, 2, 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newDefaultsCluster(t)
+			for _, node := range all {
+				c.start(node, "", tc.settings...)
+			}
+			c.apply(publishedMinISR(tc.published))
+			p := c.setISROfThree(0, tc.isr)
+			var got [3]int
+			c.apply(c.RaiseLevel(c.image, metadata.LevelSafeDefaults)...)
+			got[0] = c.image.MinISR(p)
+			c.start(1, "", tc.settings...)
+			got[1] = c.image.MinISR(p)
+			c.setISROfThree(1, all)
+			c.start(1, "", tc.settings...)
+			got[2] = c.image.MinISR(p)
+			if got != tc.want {
+				t.Errorf("the minimum ISR is %v, want %v", got, tc.want)
+			}
+		})
+	}
+}
+
+func (c *defaultsCluster) setISROfThree(epoch metadata.PartitionEpoch, isr []metadata.NodeID) *metadata.Partition {
+	p := &metadata.Partition{Topic: metadata.TopicID{7}, Replicas: []metadata.NodeID{1, 2, 3}, ISR: isr, Leader: 1, Epoch: epoch}
+	c.apply(p)
+	return p
+}
+
+func TestMinISROfTwoOutlastsItsSettingUntilTheDefaultReplacesIt(t *testing.T) {
+	c := newDefaultsCluster(t)
+	c.start(1, "", "min.insync.replicas=2")
+	c.start(1, "")
+	c.expect("min.insync.replicas", "2")
+	c.apply(c.RaiseLevel(c.image, metadata.LevelSafeDefaults)...)
+	c.start(1, "")
+	if got := c.image.ChosenMinISR(nil); got != 0 {
+		t.Errorf("all topics still have a minimum ISR of %d", got)
+	}
+}
+
+func TestPostponedMinISRLeavesTheDefaultInEffect(t *testing.T) {
+	c := newDefaultsCluster(t)
+	c.apply(c.RaiseLevel(c.image, metadata.LevelSafeDefaults)...)
+	p := c.setISROfThree(0, []metadata.NodeID{1, 2})
+	c.start(1, "", "min.insync.replicas=3")
+	if got := c.image.MinISR(p); got != 2 {
+		t.Errorf("the minimum ISR is %d, want 2", got)
+	}
+}
+
+func TestACLsAreRejectedWhileOneBrokerWouldIgnoreThem(t *testing.T) {
+	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	c := newDefaultsCluster(t)
+	var err error
+	if c.cfg.Broker, err = metadata.NewBrokerConfig([]metadata.Config{{Name: metadata.AuthorizerConfig, Value: authorizer}}); err != nil {
+		t.Fatal(err)
+	}
+	req := &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+		ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "t", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+		Principal: "User:u", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny,
+	}}}
+	for setting, want := range map[string]error{
+		metadata.AuthorizerConfig + "=" + authorizer: nil,
+		"num.partitions=1":                           metadata.ErrSecurityDisabled,
+	} {
+		c.start(1, "", setting)
+		c.apply(&metadata.BrokerChange{Node: 1, Epoch: 1})
+		if got := c.createACLs(c.image, req).Response.(*kmsg.CreateACLsResponse).Results[0].ErrorCode; got != wire.Code(want) {
+			t.Errorf("beside a broker with %s: got error %d, want %v", setting, got, want)
+		}
+	}
+}

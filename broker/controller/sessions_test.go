@@ -448,34 +448,89 @@ func TestNoBrokerIsFencedWithAValidLease(t *testing.T) {
 	})
 }
 
-func TestFullBrokerIsExcusedOnlyIfFencingWouldStopItsReads(t *testing.T) {
-	const full = 1
-	for _, c := range []struct {
-		name          string
-		replicas, isr []metadata.NodeID
-		isExcused     bool
+func TestBrokerStandsStillOnlyWhileItIsBehindWithoutProgress(t *testing.T) {
+	type state struct{ applied, committed, snapshotBytes int64 }
+	for name, tc := range map[string]struct {
+		at   func(second int64) state
+		want bool
 	}{
-		{"the only replica", []metadata.NodeID{full}, []metadata.NodeID{full}, true},
-		{"beside a replica with space", []metadata.NodeID{full, 2}, []metadata.NodeID{full, 2}, false},
-		{"outside the ISR", []metadata.NodeID{2, full}, []metadata.NodeID{2}, false},
-		{"without replicas", []metadata.NodeID{2}, []metadata.NodeID{2}, false},
+		"catching up slowly":        {func(s int64) state { return state{5 + s/6, 99, 0} }, false},
+		"behind after an idle time": {func(s int64) state { return state{5, 5 + s/25, 0} }, false},
+		"receiving a snapshot":      {func(s int64) state { return state{5, 99, s / 6} }, false},
+		"one record behind":         {func(int64) state { return state{5, 6, 0} }, true},
+		"stuck within the snapshot": {func(int64) state { return state{5, 99, 7} }, true},
+	} {
+		s, stoodStill := newSessions(), false
+		s.Activate(someBrokers(t, 2), 0)
+		for second := range 30 {
+			now, current := ms(1000*second), tc.at(int64(second))
+			req, resp := beat(1, 1), &kmsg.BrokerHeartbeatResponse{}
+			req.CurrentMetadataOffset = current.applied
+			wire.SetTag(&resp.UnknownTags, wire.TagReadIndex, current.committed)
+			s.ObserveSnapshot(1, current.snapshotBytes, now)
+			s.ObserveRequest(req, now)
+			s.GrantLease(req, resp, now)
+			stoodStill = stoodStill || s.StandsStill(1, now)
+		}
+		if stoodStill != tc.want {
+			t.Errorf("%s: stood still %t, want %t", name, stoodStill, tc.want)
+		}
+	}
+}
+
+func TestFullBrokerIsExcusedOnlyIfFencingWouldStopItsReads(t *testing.T) {
+	const stuck, absent = 1, 9
+	type nodes = []metadata.NodeID
+	for _, c := range []struct {
+		name               string
+		replicas, isr, elr nodes
+		isFull, isExcused  bool
+	}{
+		{"the only replica", nodes{stuck}, nodes{stuck}, nil, true, true},
+		{"the only replica, with space", nodes{stuck}, nodes{stuck}, nil, false, false},
+		{"beside a replica with space", nodes{stuck, 2}, nodes{stuck, 2}, nil, true, false},
+		{"beside an absent replica", nodes{stuck, absent}, nodes{stuck}, nodes{absent}, true, true},
+		{"in no ISR", nodes{2}, nodes{2}, nil, true, false},
 	} {
 		topic := metadata.TopicID{15: 9}
-		m, _, err := metadata.Apply(someBrokers(t, 3), 2, []metadata.Record{
-			&metadata.RegisterBroker{Node: full, Epoch: full, DiskFull: true},
+		m := applied(someBrokers(t, 3),
+			&metadata.RegisterBroker{Node: stuck, Epoch: stuck, DiskFull: c.isFull},
 			&metadata.AddTopic{ID: topic, Name: "t"},
-			&metadata.Partition{Topic: topic, Replicas: c.replicas, ISR: c.isr, Leader: c.isr[0]},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+			&metadata.Partition{Topic: topic, Replicas: c.replicas, ISR: c.isr, ELR: c.elr, Leader: c.isr[0]},
+			&metadata.Partition{Topic: topic, Index: 1, Replicas: nodes{2, stuck}, ISR: nodes{2}, Leader: 2})
 		s := newSessions()
+		s.ExcuseFullDisk(m, stuck, 0) // a broker may have no session
 		s.Activate(m, ms(1000))
-		s.ObserveRequest(beat(full, full), ms(2000))
-		s.byNode[full].progress.committed = 2
-		s.ExcuseFullDisk(m, full, ms(60_000))
-		if got := !s.StandsStill(full, ms(60_000)); got != c.isExcused {
+		s.ObserveRequest(beat(stuck, stuck), ms(2000))
+		s.byNode[stuck].progress.committed = 2
+		s.ExcuseFullDisk(m, stuck, ms(60_000))
+		if got := !s.StandsStill(stuck, ms(60_000)); got != c.isExcused {
 			t.Errorf("%s: excused is %t, want %t", c.name, got, c.isExcused)
+		}
+	}
+}
+
+// Node 0 is the controller, and node 1 the other broker.
+func TestOwnRegistrationIsPostponedOnlyIfAllNodesMayHaveCrashed(t *testing.T) {
+	topic, both := metadata.TopicID{1}, []metadata.NodeID{0, 1}
+	for name, tc := range map[string]struct {
+		isr                           []metadata.NodeID
+		wasFenced, otherIsAlive, want bool
+	}{
+		"cold start":              {isr: both, want: true},
+		"no ISR has two members":  {isr: both[:1]},
+		"after a shutdown":        {isr: both, wasFenced: true},
+		"beside a running broker": {isr: both, otherIsAlive: true},
+	} {
+		m := applied(someBrokers(t, 2), &metadata.BrokerChange{Fenced: tc.wasFenced},
+			&metadata.AddTopic{ID: topic, Name: "t"}, &metadata.Partition{Topic: topic, Replicas: both, ISR: tc.isr})
+		s := newSessions()
+		s.Activate(m, 0)
+		if tc.otherIsAlive {
+			s.ObserveRequest(beat(1, 1), ms(1))
+		}
+		if got := s.PostponeRegistration(m, &kmsg.BrokerRegistrationRequest{IncarnationID: [16]byte{1}}); got != tc.want {
+			t.Errorf("%s: postponed %t, want %t", name, got, tc.want)
 		}
 	}
 }

@@ -10,12 +10,16 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/partition/tier/storeclaim"
+	"github.com/pawlbroker/pawl/broker/registry/registrywire"
+	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/testutil/scripttest"
 )
 
 // TestStories runs each script in testdata against one controller, and applies the
-// records that it returns.
+// records that it returns. A command with the argument quiet does not print them.
 func TestStories(t *testing.T) {
 	scripttest.Walk(t, "testdata", func(t *testing.T, path string) {
 		rng := rand.New(rand.NewPCG(1, 2))
@@ -29,7 +33,9 @@ func TestStories(t *testing.T) {
 			d.MaybeScanArgs(t, "v", &version)
 			apply := func(records []metadata.Record) {
 				for _, r := range records {
-					fmt.Fprintf(&b, "record %v\n", r)
+					if !d.HasArg("quiet") {
+						fmt.Fprintf(&b, "record %v\n", r)
+					}
 				}
 				next, _, err := metadata.Apply(m, m.Offset()+1, records)
 				if err != nil {
@@ -70,7 +76,7 @@ func TestStories(t *testing.T) {
 					}
 					apply(r.Records)
 				}
-			case "create": // one topic a line: name partitions replicas [config=value]... [assign=partition:1/2/3]...
+			case "create": // one topic a line: name partitions replicas [config=value]... [assign=partition:1/2/3]... [follows-size] [uploaded]
 				req := kmsg.NewPtrCreateTopicsRequest()
 				req.Version, req.ValidateOnly = int16(version), d.HasArg("validate-only")
 				for _, l := range lines {
@@ -85,6 +91,9 @@ func TestStories(t *testing.T) {
 			case "delete": // one topic a line: a name, or id= and the name of the topic with that id, or both
 				req := kmsg.NewPtrDeleteTopicsRequest()
 				req.Version = int16(version)
+				if d.HasArg("reset") {
+					req.UnknownTags = registrywire.ResetRequest("").UnknownTags
+				}
 				for _, l := range lines {
 					req.Topics = append(req.Topics, toDelete(m, l))
 					req.TopicNames = append(req.TopicNames, l)
@@ -127,6 +136,9 @@ func TestStories(t *testing.T) {
 					records, out, ok = s.tellLifecycle(lines)
 				}
 				if !ok {
+					records, out, ok = s.tellPlan(lines)
+				}
+				if !ok {
 					d.Fatalf(t, "unknown command")
 				}
 				apply(records)
@@ -146,6 +158,16 @@ func topicOf(line string) kmsg.CreateTopicsRequestTopic {
 	topic.NumPartitions, topic.ReplicationFactor = int32(n), int16(r)
 	for _, kv := range f[3:] {
 		k, v, hasValue := strings.Cut(kv, "=")
+		switch k {
+		case "follows-size":
+			backupwire.FollowsSize.Set(&topic.UnknownTags)
+			continue
+		case "uploaded": // by a lost cluster
+			catalog := storeclaim.Catalog{Topics: []storeclaim.Topic{{ID: [16]byte{9}, Partitions: make([]storeclaim.Partition, n)}}}
+			wire.SetTagBytes(&topic.UnknownTags, wire.TagRemoteTopic, catalog.Encode())
+			wire.SetTag(&topic.UnknownTags, wire.TagStoreID, 1)
+			continue
+		}
 		if k != "assign" {
 			c := kmsg.CreateTopicsRequestTopicConfig{Name: k}
 			if hasValue {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 func TestUncleanElectionOutlastsSilentReplicas(t *testing.T) {
@@ -29,5 +30,24 @@ func TestUncleanElectionRevivesNoGivenUpLog(t *testing.T) {
 	reported := []Candidate{{1, Log{LastEpoch: 1, Start: 50, End: 90}}, {2, Log{LastEpoch: 2, End: 10}}}
 	if got := mostAdvanced(&metadata.Partition{UncleanEpoch: 2}, 1, reported); got != 2 {
 		t.Errorf("elected %d", got)
+	}
+}
+
+// Nodes that start together do not register at the same moment, and the later one may have more records.
+func TestUncleanElectionWaitsForAbsentReplicasAfterTheFirstReport(t *testing.T) {
+	var u Unclean
+	first := []metadata.NodeID{1}
+	p := &metadata.Partition{Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2}, ELR: first, Restarted: first, Leader: metadata.NoNode}
+	image := imageWithTwoBrokers(t, p)
+	var got metadata.NodeID
+	elect := func() { got = u.Choose(image, p, first, true) }
+	elect()
+	u.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, 0))
+	var now clock.Instant
+	for i, want := range []metadata.NodeID{metadata.NoNode, 1} {
+		now = now.Add(returnWait)
+		if u.Retry(now, elect); got != want {
+			t.Errorf("retry %d elects %d, want %d", i, got, want)
+		}
 	}
 }

@@ -81,11 +81,11 @@ func TestGeneratedUnverifiedElections(t *testing.T) {
 	}, "extension", "later fork", "committed fork", "deleted records that the other log has")
 }
 
-func imageWithTwoBrokers(t *testing.T, p *metadata.Partition) metadata.Image {
-	image, _, err := metadata.Apply(metadata.Image{}, 1, []metadata.Record{
+func imageWithTwoBrokers(t *testing.T, p *metadata.Partition, more ...metadata.Record) metadata.Image {
+	image, _, err := metadata.Apply(metadata.Image{}, 1, append([]metadata.Record{
 		&metadata.AddTopic{ID: p.Topic, Name: "t"}, p,
 		&metadata.RegisterBroker{Node: 1, Epoch: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 2},
-	})
+	}, more...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,6 +124,65 @@ func TestFormerMembersAreElectedAfterTheWait(t *testing.T) {
 			t.Errorf("%s: elected %d, want %d", name, got, tc.want)
 		}
 	}
+}
+
+func minISR(value string) metadata.Record {
+	return &metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: metadata.MinISRConfig, Value: value}
+}
+
+// Nodes 1 and 2 are former members that have waited long enough. Node 3 is eligible, and has not reported.
+func TestFormerMembersAreElectedOnlyIfWaitingCannotSaveRecords(t *testing.T) {
+	third := []metadata.NodeID{3}
+	crashed := &metadata.RegisterBroker{Node: 3, Epoch: 3, Fenced: true}
+	for name, tc := range map[string]struct {
+		broker    *metadata.RegisterBroker
+		minISR    string
+		restarted []metadata.NodeID
+		maxBehind int16
+		want      bool
+	}{
+		"node 3 has crashed":        {broker: crashed, minISR: "2", want: true},
+		"node 3 runs":               {broker: &metadata.RegisterBroker{Node: 3, Epoch: 3}, minISR: "2"},
+		"node 3 has shut down":      {broker: &metadata.RegisterBroker{Node: 3, Epoch: 3, Fenced: true, InShutdown: true}, minISR: "2"},
+		"node 3 has restarted":      {broker: crashed, minISR: "2", restarted: third},
+		"two could not commit":      {broker: crashed, minISR: "3"},
+		"it is under quorum commit": {broker: crashed, minISR: "2", maxBehind: 1},
+	} {
+		p := &metadata.Partition{
+			Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 2, 3}, ELR: third, LastKnownELR: []metadata.NodeID{3, 1, 2},
+			Restarted: tc.restarted, Quorum: metadata.QuorumCommit{MaxBehind: tc.maxBehind}, Leader: metadata.NoNode, LeaderEpoch: 1,
+		}
+		var reports Reports
+		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, time.Hour))
+		reports.Put(2, 2, describe(p, make([]record.LeaderEpoch, 2), 0, time.Hour))
+		elections := reports.ReadyElections(imageWithTwoBrokers(t, p, tc.broker, minISR(tc.minISR)), 2, 0)
+		if elected := len(elections) > 0; elected != tc.want {
+			t.Errorf("%s: elected %t, want %t", name, elected, tc.want)
+		} else if elected && !elections[0].Doubtful {
+			t.Errorf("%s: without a wait, node 3 would not keep its records", name)
+		}
+	}
+}
+
+func TestVotersWaitCountsOnlyIfTheLeaderCouldCommit(t *testing.T) {
+	p := &metadata.Partition{
+		Topic: metadata.TopicID{1}, Replicas: []metadata.NodeID{1, 3}, ELR: []metadata.NodeID{1, 3}, Restarted: []metadata.NodeID{1},
+		Leader: metadata.NoNode, LeaderEpoch: 1,
+	}
+	for value, want := range map[string]bool{"1": true, "2": false} {
+		var reports Reports
+		reports.Put(1, 1, describe(p, make([]record.LeaderEpoch, 1), 0, time.Second))
+		elections := ReadyElections(&reports, imageWithTwoBrokers(t, p, minISR(value)), 1, time.Minute, waitedAnHour{})
+		if elected := len(elections) > 0; elected != want {
+			t.Errorf("with min.insync.replicas=%s: elected %t, want %t", value, elected, want)
+		}
+	}
+}
+
+type waitedAnHour struct{ allInContact }
+
+func (waitedAnHour) WaitedBeside(_, _ metadata.NodeID, _ time.Duration) time.Duration {
+	return time.Hour
 }
 
 // A recovery of the quorum makes its survivor the last known ELR, even if that replica was out of sync or is empty.
