@@ -18,7 +18,7 @@ import (
 func openAtLevel(t *testing.T, level metadata.FeatureLevel) (*Runtime, *Output) {
 	t.Helper()
 	cfg, out := testConfig(1), new(Output)
-	cfg.MaxLevel, cfg.UpgradeDelay = level, 10*time.Second
+	cfg.MaxLevel = level
 	o, err := New(cfg, rand.New(rand.NewPCG(1, 2)), nil, out)
 	if err != nil {
 		t.Fatal(err)
@@ -80,13 +80,17 @@ func TestMigrationIsRefusedWithoutChangingTheMetadata(t *testing.T) {
 }
 
 func TestLevelRisesOnceAllNodesHaveSupportedItForTheDelay(t *testing.T) {
-	for name, tc := range map[string]struct {
-		rollbackAt, want time.Duration
-	}{"steady": {-1, 10 * time.Second}, "after a rollback": {5 * time.Second, 15 * time.Second}} {
+	const delay, never = 10 * time.Second, 30 * time.Second
+	for name, tc := range map[string]struct{ delay, rollbackAt, want time.Duration }{
+		"steady":           {delay, never, delay},
+		"after a rollback": {delay, delay / 2, delay * 3 / 2},
+		"turned off":       {0, never, never},
+	} {
 		o, out := openAtLevel(t, metadata.FloorLevel)
+		o.cfg.UpgradeDelay = tc.delay
 		o.reports.upgrade.checkAt = 0 // as after a restart with the new release
 		var elapsed time.Duration
-		for ; elapsed < time.Minute && o.Log().Image().FeatureLevel() == metadata.FloorLevel; elapsed += 100 * time.Millisecond {
+		for ; elapsed < never && o.Log().Image().FeatureLevel() == metadata.FloorLevel; elapsed += 100 * time.Millisecond {
 			now, level := clock.Instant(elapsed), metadata.NewestLevel
 			if elapsed == tc.rollbackAt {
 				level = metadata.FloorLevel
