@@ -147,6 +147,21 @@ func restartBesideDeadVoter(e *env) {
 	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 2)
 }
 
+// crashAllNodes kills three replicas at once, and starts the only voter and one other. Each has every record, so they
+// must not wait for the third.
+func crashAllNodes(e *env) {
+	e.config.MinISR = 2
+	e.boot(3, 1)
+	e.create(topic, 1, 1, 2, 3)
+	e.produce(acksAll, message{})
+	e.kill(1, 2, 3)
+	e.start(1)
+	e.RunFor(pick(e.rng, 0, 200*time.Millisecond, 5*time.Second))
+	e.start(pick[node](e.rng, 2, 3))
+	e.settle()
+	e.requireEqual("the next offset", e.produce(acksAll, message{}).BaseOffset, 1)
+}
+
 // forkHistory restores two of three voters from old copies, and lets them commit other changes than the third has.
 func forkHistory(e *env) {
 	e.unmodelled = true

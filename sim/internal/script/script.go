@@ -68,6 +68,7 @@ var scripts = []script{
 	{"a leader keeps its acknowledged records beside broken links", cutLeaderFromFollowers},
 	{"the feature level rises by itself only after its delay", upgradeWithoutOperator},
 	{"a migration needs consent, and deletes nothing", migrateOldCluster},
+	{"any two replicas resume after a crash of all nodes", crashAllNodes},
 }
 
 // ended is the panic that leaves a script after a violation.
