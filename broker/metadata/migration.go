@@ -86,9 +86,9 @@ func (m Image) freeName(name string) []Record {
 	records := []Record{&SetTrash{Topic: t.ID, Name: next}}
 	own := ResourcePattern{kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral, name}
 	for acl := range m.ACLs().All() {
-		copied := *acl
-		copied.Name = next
-		if acl.ResourcePattern == own && !m.ACLs().Contains(copied) {
+		if acl.ResourcePattern == own {
+			copied := *acl
+			copied.Name = next
 			records = append(records, &ACLChange{ACL: copied})
 		}
 	}
