@@ -100,6 +100,12 @@ func TestOldEncodingsAreRead(t *testing.T) {
 	}
 }
 
+func TestUnsupportedLevelIsNotDecoded(t *testing.T) {
+	if _, err := Decode(Encode([]Record{&SetFeatureLevel{NewestLevel + 1}})); !errors.Is(err, ErrUnsupportedLevel) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add(Encode(everyRecord))
 	f.Add(Encode([]Record{

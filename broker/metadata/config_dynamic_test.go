@@ -98,6 +98,7 @@ func TestWhatMayBeSetWhileBrokersRun(t *testing.T) {
 		{EveryBroker, Config{"message.max.bytes", "1"}, nil, ""},
 		{EveryBroker, Config{"min.insync.replicas", "2"}, nil, ""},
 		{1, Config{"min.insync.replicas", "2"}, ErrInvalidConfig, "is cluster-wide"},
+		{1, Config{TrashRetentionConfig, "0"}, ErrInvalidConfig, "is cluster-wide"},
 		{1, Config{"node.id", "2"}, ErrInvalidRequest, "node.id cannot be updated dynamically"},
 		{1, Config{"sasl.kerberos.min.time.before.relogin", "58000"}, nil, ""},
 		{1, Config{"sasl.kerberos.min.time.before.relogin", "soon"}, ErrInvalidRequest, "want an integer"},

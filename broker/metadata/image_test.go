@@ -427,6 +427,7 @@ func TestInapplicableRecordsAreRejected(t *testing.T) {
 		&ProducerIDs{999},
 		&DeletedTopic{id},
 		&BrokerEpochs{3},
+		&SetFeatureLevel{1},
 	} {
 		hash := base.Hash()
 		_, _, err := Apply(base, 2, []Record{&ProducerIDs{2000}, r})
@@ -514,6 +515,14 @@ func TestBrokerChangedAt(t *testing.T) {
 	b, _ = again.Broker(1)
 	if err != nil || b.ChangedAt() != 10 || again.Hash() != m.Hash() {
 		t.Fatalf("%v at %d, %v", b, b.ChangedAt(), err)
+	}
+}
+
+func TestShutdownIsOverOnceTheBrokerIsFenced(t *testing.T) {
+	for _, fenced := range []bool{false, true} {
+		if b := (RegisterBroker{InShutdown: true, Fenced: fenced}); b.Stopping() == fenced {
+			t.Errorf("%v is stopping: %t", &b, fenced)
+		}
 	}
 }
 

@@ -6,6 +6,24 @@ import (
 	"testing"
 )
 
+// staticConfig has one static setting, which is given as NAME=VALUE, or none.
+func staticConfig(pair string) BrokerConfig {
+	if name, value, ok := strings.Cut(pair, "="); ok {
+		return BrokerConfig{static: []Config{{name, value}}}
+	}
+	return BrokerConfig{}
+}
+
+// reportedImage has a broker for each argument of staticConfig, which it has reported. The ids start at 1.
+func reportedImage(t *testing.T, pairs ...string) (image Image) {
+	for i, pair := range pairs {
+		n := NodeID(i + 1)
+		image = mustApply(t, image, &RegisterBroker{Node: n, Epoch: BrokerEpoch(i)},
+			&ConfigureBroker{Node: ControllerStaticConfig, Name: NodeDefaultsConfig(n), Value: staticConfig(pair).DataDefaults()})
+	}
+	return image
+}
+
 func TestNodesApplyTheDefaultThatKeepsMost(t *testing.T) {
 	for _, c := range []struct {
 		own, other string // static settings of nodes 1 and 2
@@ -24,19 +42,13 @@ func TestNodesApplyTheDefaultThatKeepsMost(t *testing.T) {
 		{own: "unclean.leader.election.enable=TRUE", want: "unclean.leader.election.enable=false"},
 		{own: "unclean.leader.election.enable=true", otherRole: BrokerRole, want: "unclean.leader.election.enable=true"},
 	} {
-		static := func(pair string) BrokerConfig {
-			if name, value, ok := strings.Cut(pair, "="); ok {
-				return BrokerConfig{static: []Config{{name, value}}}
-			}
-			return BrokerConfig{}
-		}
 		records := []Record{&ConfigureBroker{Node: 2, Name: RoleConfig, Value: string(c.otherRole)}}
 		for i, pair := range []string{c.own, c.other} {
 			n := NodeID(i + 1)
 			records = append(records, &RegisterBroker{Node: n, Epoch: BrokerEpoch(n), Incarnation: IncarnationID{byte(n)}, Host: "h", Port: 1},
-				&ConfigureBroker{Node: ControllerStaticConfig, Name: NodeDefaultsConfig(n), Value: static(pair).DataDefaults() + ";newer=1"})
+				&ConfigureBroker{Node: ControllerStaticConfig, Name: NodeDefaultsConfig(n), Value: staticConfig(pair).DataDefaults() + ";newer=1"})
 		}
-		for _, d := range static(c.dynamic).static {
+		for _, d := range staticConfig(c.dynamic).static {
 			records = append(records, &ConfigureBroker{Node: EveryBroker, Name: d.Name, Value: d.Value})
 		}
 		image, _, err := Apply(Image{}, 1, records)
@@ -44,7 +56,7 @@ func TestNodesApplyTheDefaultThatKeepsMost(t *testing.T) {
 			t.Fatal(err)
 		}
 		name, want, _ := strings.Cut(c.want, "=")
-		if got := static(c.own).WithDynamic(image, 1).TopicValue(nil, name); got != want {
+		if got := staticConfig(c.own).WithDynamic(image, 1).TopicValue(nil, name); got != want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -105,5 +117,34 @@ func TestEachDifferingDefaultIsReported(t *testing.T) {
 		if len(got) != 1 || got[0].Name != c.name || got[0].Values[1] != c.value || got[0].Safest != c.safest {
 			t.Errorf("%+v: got %+v", c, got)
 		}
+	}
+}
+
+func TestReportReplacesTheStaticDefaults(t *testing.T) {
+	for _, c := range []struct{ own, reported, name, want string }{ // want is "" if the setting is not static
+		{"log.retention.ms=5", "", "log.retention.ms", "604800000"},
+		{"", "log.retention.ms=5", "log.retention.ms", "5"},
+		{"", "", MinISRConfig, ""},
+		{"", "min.insync.replicas=1", MinISRConfig, "1"},
+		{"super.users=User:a", "super.users=User:b", superUsersConfig, "User:a"},
+	} {
+		if got, _ := staticConfig(c.own).WithReportOf(reportedImage(t, c.reported), 1).StaticValue(c.name); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+	if got := staticConfig("num.partitions=1").DataDefaults(); got != defaultsHeader {
+		t.Errorf("a setting with its default value is reported as %q", got)
+	}
+}
+
+func TestOnlyBrokersThatServeClientsLackAnAuthorizer(t *testing.T) {
+	const enforces, lacks, fenced, controller, unreported = 1, 2, 3, 4, 5
+	image := mustApply(t, reportedImage(t, AuthorizerConfig+"=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "", "", ""),
+		&BrokerChange{Node: fenced, Epoch: fenced - 1, Fenced: true},
+		&ConfigureBroker{Node: controller, Name: RoleConfig, Value: string(ControllerRole)},
+		&RegisterBroker{Node: unreported, Epoch: unreported - 1})
+	enforcing, lacking := image.Authorizers()
+	if !slices.Equal(enforcing, []NodeID{enforces}) || !slices.Equal(lacking, []NodeID{lacks}) {
+		t.Errorf("nodes %v enforce ACLs, and %v lack an authorizer", enforcing, lacking)
 	}
 }
