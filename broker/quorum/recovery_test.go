@@ -102,6 +102,40 @@ func TestVoterThatLostAnEntryWaitsForIt(t *testing.T) {
 	}
 }
 
+// Such a response may be older than an entry that the earlier process has acknowledged.
+func TestResponseToAnEarlierProcessIsIgnored(t *testing.T) {
+	w := calmWorld(t, plan{voters: 3, recovery: true, wait: -1})
+	w.commit("first")
+	restarted := w.others(w.leader())[0]
+	var responses []Message
+	w.filter = func(m Message) bool {
+		if m.To == restarted.id && m.control != nil && m.control.kind == msgResponse {
+			responses = append(responses, m)
+		}
+		return m.To != restarted.id
+	}
+	restart := func() {
+		restarted.restore(restarted.disk)
+		w.start(restarted)
+		w.advance(3 * time.Second)
+	}
+	deliver := func(messages []Message) {
+		for _, m := range messages {
+			w.deliver(m.Marshal())
+		}
+		w.advance(time.Second)
+	}
+	restart()
+	earlier := slices.Clone(responses)
+	restart()
+	if deliver(earlier); !restarted.q.recovery.isQuerying() {
+		t.Fatal("responses to an earlier process have ended the queries")
+	}
+	if deliver(responses[len(earlier):]); restarted.q.recovery.isQuerying() {
+		t.Error("responses to this process have not ended the queries")
+	}
+}
+
 func TestRecoveryWaitExpires(t *testing.T) {
 	q := &failureRecorder{TB: t}
 	w, _, _ := loseAcknowledgement(q, 10*time.Second, wholeCopy)
