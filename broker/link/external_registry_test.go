@@ -1,8 +1,13 @@
 package link
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/registry/registrywire"
 )
 
@@ -40,6 +45,41 @@ func TestSchemaDiffFollowsSoftDeletions(t *testing.T) {
 	}{{version, `{"id":1}`, false}, {subject, `{"version":1}`, true}, {version, `{"id":1}`, false}, {version, `{"id":1,"deleted":true}`, true}} {
 		if err := d.replay([]byte(step.key), []byte(step.value)); err != nil || d.deleted["a"][1] != (deletion{step.onSource, true}) {
 			t.Errorf("after %+v: %v: %v", step, d.deleted, err)
+		}
+	}
+}
+
+func TestHighestIDOfASeparateRegistryIsReserved(t *testing.T) {
+	for _, c := range []struct {
+		mode     syncMode
+		id       int32
+		reserves bool
+	}{{finalSync, 0, false}, {finalSync, 1, true}, {dryRun, 1, false}} {
+		reserved := false
+		s := scriptedSyncer(nil, func(_ int32, req kmsg.Request, resp kmsg.Response) {
+			restore, _ := registrywire.RequestOf(req.(*kmsg.DescribeClusterRequest))
+			reserved = reserved || !restore.ValidateOnly && int32(restore.Entries.Schemas[0].ID) == c.id
+			*resp.(*kmsg.DescribeClusterResponse) = *new(registrywire.Response).Wrap(req).(*kmsg.DescribeClusterResponse)
+		})
+		s.mode = c.mode
+		if err := s.schemas.reserveID(c.id); err != nil || reserved != c.reserves {
+			t.Errorf("%+v: the id is reserved: %t: %v", c, reserved, err)
+		}
+	}
+}
+
+func TestOnlyAPawlSourceIsAskedForItsBuiltInRegistry(t *testing.T) {
+	const kafka = 0
+	for level, want := range map[metadata.FeatureLevel][]string{kafka: {externalRegistryTopic}, minSourceLevel: {metadata.Schemas, externalRegistryTopic}} {
+		var asked []string
+		s := scriptedSyncer(func(_ int32, req kmsg.Request, resp kmsg.Response) {
+			name := req.(*kmsg.MetadataRequest).Topics[0].Topic
+			asked = append(asked, *name)
+			resp.(*kmsg.MetadataResponse).Topics = []kmsg.MetadataResponseTopic{{Topic: name, ErrorCode: kerr.UnknownTopicOrPartition.Code}}
+		}, nil)
+		s.source.Level = level
+		if err := s.schemas.syncSchemas(); err != nil || !slices.Equal(asked, want) {
+			t.Errorf("level %d: asked for %v, want %v: %v", level, asked, want, err)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
 	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/link/linkwire"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -30,6 +31,53 @@ func scriptedSyncer(source, dest scriptedCluster) *syncer {
 	s.source.brokers = []int32{1, 2}
 	s.source.topics = map[string]*kclient.Topic{"t": {Name: "t", Leaders: []int32{1}}}
 	return s
+}
+
+// plainCluster is a Kafka with one broker and the empty topic "t".
+func plainCluster(_ int32, req kmsg.Request, resp kmsg.Response) {
+	switch resp := resp.(type) {
+	case *kmsg.MetadataResponse:
+		resp.ClusterID, resp.Brokers = new("source"), []kmsg.MetadataResponseBroker{{NodeID: 1}}
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1}}}}
+	case *kmsg.DescribeConfigsResponse:
+		asked := req.(*kmsg.DescribeConfigsRequest).Resources[0]
+		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}}
+	case *kmsg.ListOffsetsResponse:
+		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{}}}}
+	}
+}
+
+// recording returns c, which also notes the API of each request in sent.
+func (c scriptedCluster) recording(sent map[kmsg.Key]bool) scriptedCluster {
+	return func(node int32, req kmsg.Request, resp kmsg.Response) {
+		sent[kmsg.Key(req.Key())] = true
+		c(node, req, resp)
+	}
+}
+
+func imageOf(t *testing.T, records ...metadata.Record) metadata.Image {
+	t.Helper()
+	image, _, err := metadata.Apply(metadata.Image{}, 1, records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+var mirrorID = metadata.TopicID{1}
+
+// addMirror gives the destination the mirror "t" of s's link. The records follow those that create it.
+func addMirror(t *testing.T, s *syncer, records ...metadata.Record) *metadata.Topic {
+	t.Helper()
+	image := imageOf(t, append([]metadata.Record{
+		&metadata.Link{ID: s.link.ID, Name: "l", State: metadata.LinkActive},
+		&metadata.AddTopic{ID: mirrorID, Name: "t"},
+		&metadata.Partition{Topic: mirrorID, Replicas: []metadata.NodeID{1}, ISR: []metadata.NodeID{1}, Leader: 1},
+		&metadata.Mirror{Topic: mirrorID, Link: s.link.ID, State: metadata.MirrorActive},
+	}, records...)...)
+	s.image, s.env.Image, s.env.readers = image, func() metadata.Image { return image }, &readers{}
+	mirror, _ := image.Topic("t")
+	return mirror
 }
 
 func TestOneStaleBrokerDoesNotFailAMirror(t *testing.T) {
@@ -128,20 +176,55 @@ func TestMirrorDoesNotGetTheSettingsOfARecreatedTopic(t *testing.T) {
 
 func TestMirrorHasTheRetentionOfTheLeaders(t *testing.T) {
 	for want, leaders := range map[string][]int32{"1000": {1}, "2000": {2}, "3000": {3, 1, 2}, "-1": {2, -1}} {
+		var got string
 		s := scriptedSyncer(func(node int32, _ kmsg.Request, resp kmsg.Response) {
 			resp.(*kmsg.DescribeConfigsResponse).Resources = []kmsg.DescribeConfigsResponseResource{{
 				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
 				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "retention.ms", Value: new(fmt.Sprint(1000 * node)), Source: kmsg.ConfigSourceStaticBrokerConfig}},
 			}}
 		}, func(_ int32, req kmsg.Request, resp kmsg.Response) {
-			if got := *req.(*kmsg.CreateTopicsRequest).Topics[0].Configs[0].Value; got != want {
-				t.Errorf("leaders %v: retention.ms is %s, want %s", leaders, got, want)
-			}
+			got = *req.(*kmsg.CreateTopicsRequest).Topics[0].Configs[0].Value
 			resp.(*kmsg.CreateTopicsResponse).Topics = []kmsg.CreateTopicsResponseTopic{{}}
 		})
 		s.source.Node, s.source.topics["t"].Leaders = 1, leaders
+		if err := s.topics.syncTopics(); err != nil || got != want {
+			t.Errorf("leaders %v: retention.ms is %q, want %s: %v", leaders, got, want, err)
+		}
+	}
+}
+
+func TestMirrorFollowsTheSizeUnlessItsFactorIsChosen(t *testing.T) {
+	for chosen, want := range map[int16]int16{0: 2, 1: 1, 3: 3} {
+		var created kmsg.CreateTopicsRequestTopic
+		s := scriptedSyncer(plainCluster, func(_ int32, req kmsg.Request, resp kmsg.Response) {
+			created = req.(*kmsg.CreateTopicsRequest).Topics[0]
+			resp.(*kmsg.CreateTopicsResponse).Topics = []kmsg.CreateTopicsResponseTopic{{}}
+		})
+		s.image = imageOf(t, &metadata.RegisterBroker{Node: 1}, &metadata.RegisterBroker{Node: 2, Epoch: 1})
+		s.spec.Replication, s.source.topics["t"].Replication = chosen, 3
 		if err := s.topics.syncTopics(); err != nil {
-			t.Error(err)
+			t.Fatal(err)
+		}
+		if follows := backupwire.FollowsSize.In(&created.UnknownTags); created.ReplicationFactor != want || follows != (chosen == 0) {
+			t.Errorf("--replication %d: the mirror has %d replicas, and follows the size: %t", chosen, created.ReplicationFactor, follows)
+		}
+		if planned := (PlannedTopic{Name: "t", Partitions: 1, Replication: want}); s.plan.Topics[0] != planned {
+			t.Errorf("--replication %d: the plan has %+v", chosen, s.plan.Topics[0])
+		}
+	}
+}
+
+func TestOnlyAnOldPawlIsRejectedAsASource(t *testing.T) {
+	const kafka = 0
+	for level, accepted := range map[metadata.FeatureLevel]bool{kafka: true, minSourceLevel - 1: false, minSourceLevel: true} {
+		s := scriptedSyncer(func(node int32, req kmsg.Request, resp kmsg.Response) {
+			plainCluster(node, req, resp)
+			if resp, ok := resp.(*kmsg.ApiVersionsResponse); ok && level != kafka {
+				resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: metadata.FeatureName, MaxVersionLevel: int16(level)}}
+			}
+		}, nil)
+		if err := s.source.read(0); (err == nil) != accepted {
+			t.Errorf("level %d: got %v", level, err)
 		}
 	}
 }
