@@ -62,6 +62,7 @@ type testNode struct {
 	conns       map[broker.Caller]func(wire.Response)
 	seq         uint64
 	wallSkew    record.Timestamp
+	wantStop    error // the only error with which the node may stop
 }
 
 const latency = clock.Instant(time.Millisecond)
@@ -186,7 +187,7 @@ func (n *testNode) start() {
 	n.node = broker.New(cfg, broker.Env{
 		Clock: n, Disk: n, Network: n, Peers: n, Objects: n, Log: n, Rand: rand.New(rand.NewPCG(uint64(n.id), uint64(n.incarnation))),
 		Stop: func(reason error) {
-			if reason != nil {
+			if reason != nil && !errors.Is(reason, n.wantStop) {
 				n.t.Errorf("node %d stopped: %v", n.id, reason)
 			}
 			n.down = true
@@ -212,6 +213,13 @@ func (n *testNode) kill() {
 			})
 		}
 	}
+}
+
+// awaitStop waits until the node has stopped with an error.
+func (n *testNode) awaitStop(want error) {
+	n.t.Helper()
+	n.wantStop = want
+	n.until(fmt.Sprintf("node %d stops because %v", n.id, want), func() bool { return n.down })
 }
 
 // powerOff stops the node without resetting its connections, so calls to it time out.
@@ -396,6 +404,17 @@ func (n *testNode) create(name string, partitions int32) {
 	resp, ok := n.roundTrip(wire.Request{Body: req}).Body.(*kmsg.CreateTopicsResponse)
 	if !ok || resp.Topics[0].ErrorCode != 0 {
 		n.t.Fatalf("create %s: %+v", name, resp)
+	}
+}
+
+// createOn creates a topic with one partition, which the first replica leads.
+func createOn(w *testCluster, name string, replicas ...int32) {
+	w.t.Helper()
+	req := newTopics(-1, name)
+	req.Topics[0].ReplicationFactor = -1
+	req.Topics[0].ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
+	if got := w.controller().roundTrip(wire.Request{Body: req}).Body.(*kmsg.CreateTopicsResponse).Topics[0]; got.ErrorCode != 0 {
+		w.t.Fatalf("create %s: %s", name, *got.ErrorMessage)
 	}
 }
 
@@ -780,4 +799,43 @@ func TestSingleNodeRaisesItsFeatureLevel(t *testing.T) {
 	w := newTestCluster(t, 1, 1, func(cfg *broker.Config) { cfg.BootstrapLevel, cfg.UpgradeDelay = metadata.NewestLevel-1, 5*time.Second })
 	w.ready()
 	w.until("the level rises", func() bool { return w.nodes[1].node.Image().FeatureLevel() == metadata.NewestLevel })
+
+	req := &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+	got := w.nodes[1].roundTrip(wire.Request{Body: req}).Body.(*kmsg.ApiVersionsResponse)
+	if got.FinalizedFeaturesEpoch != int64(metadata.NewestLevel) {
+		t.Errorf("the features have the epoch %d", got.FinalizedFeaturesEpoch)
+	}
+	if len(got.FinalizedFeatures) != 1+len(controller.KafkaFeatures()) {
+		t.Errorf("the features are %+v, want pawl's and Kafka's", got.FinalizedFeatures)
+	}
+}
+
+func TestNodeStopsUnderAControllerBelowTheFloor(t *testing.T) {
+	w := newTestCluster(t, 1, 2, func(cfg *broker.Config) {
+		if cfg.ID == 1 {
+			cfg.MaxLevel = metadata.FloorLevel - 1
+		}
+	})
+	w.nodes[2].awaitStop(metadata.ErrNeedsMigration)
+}
+
+// The other brokers could not elect a controller without it.
+func TestSoleVoterKeepsPartitionsThatFollowersCannotFetch(t *testing.T) {
+	w := sizedCluster(t, 3)
+	voter := w.nodes[1]
+	createOn(w, "t", 1, 2, 3)
+	w.produce("t", 0)
+	w.onCall = func(_ metadata.NodeID, req kmsg.Request) bool { return req.Key() == kmsg.Fetch.Int16() }
+	elapse(w, time.Second)
+	for _, follower := range []uint64{2, 3} {
+		voter.node.Step(broker.ConnClosed{Conn: 1000 + follower})
+	}
+	write := produceRequest("t", 0, batchOf(1))
+	write.Peer = wire.NoPeer
+	voter.node.Step(broker.Request{Caller: broker.Caller{Conn: 2, Seq: 1}, Request: write})
+	for end := w.now.Add(20 * time.Second); w.now < end; w.advance() {
+		if voter.node.Table().ShouldSelfFence() {
+			t.Fatal("the only voter fences itself")
+		}
+	}
 }

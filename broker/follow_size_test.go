@@ -12,6 +12,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
+	"github.com/pawlbroker/pawl/broker/monitor/telemetry"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
 
@@ -258,6 +259,30 @@ func TestAChosenMinISROfOneStays(t *testing.T) {
 	}
 }
 
+func TestLeaderAppliesAMinISRThatEqualsTheBuiltInValue(t *testing.T) {
+	w := sizedCluster(t, 3)
+	createWithFactor(w, "t", -1)
+	stopNodes(w, 3)
+	if got := partitionsAtMinISR(w); got != 2 {
+		t.Fatalf("%d partitions are at their minimum, want both", got)
+	}
+	configure(w, "", "min.insync.replicas=1")
+	if elapse(w, time.Second); partitionsAtMinISR(w) != 0 {
+		t.Error("a leader with two replicas in sync still has a minimum of 2")
+	}
+}
+
+func partitionsAtMinISR(w *testCluster) (count int) {
+	for _, n := range w.list() {
+		if !n.down {
+			var sample telemetry.Sample
+			n.node.Table().Sample(&sample, 0)
+			count += sample.Replicas.AtMinISR
+		}
+	}
+	return count
+}
+
 func TestContradictingDefaultsAreRejected(t *testing.T) {
 	w := sizedCluster(t, 3)
 	configure(w, "", "default.replication.factor=2", "min.insync.replicas=2")
@@ -311,6 +336,17 @@ func TestAnUpgradeMovesNoDataUnasked(t *testing.T) {
 	expectReplication(w, "new", 3, 2)
 	stopNodes(w, 2, 3)
 	expectRejectedWrite(w, "t")
+}
+
+func TestAnUpgradeRaisesTheMinISROfRunningLeaders(t *testing.T) {
+	w := sizedCluster(t, 3, belowSafeDefaults)
+	createWithFactor(w, "t", 3)
+	stopNodes(w, 3)
+	w.controller().roundTrip(wire.Request{Body: &kmsg.UnregisterBrokerRequest{BrokerID: 3}})
+	raiseToSafeDefaults(w)
+	if elapse(w, time.Second); partitionsAtMinISR(w) != 2 {
+		t.Error("a leader with two of three replicas in sync still has a minimum of 1")
+	}
 }
 
 func TestAnUpgradeStopsNoPartition(t *testing.T) {

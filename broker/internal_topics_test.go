@@ -7,8 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/broker/coordinator/group"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 func TestClientsCannotMisconfigureInternalTopics(t *testing.T) {
@@ -83,4 +86,13 @@ func TestOffsetsTopicHasTheSettingsOfTheBrokerThatIsAsked(t *testing.T) {
 	if topic, ok := w.controller().node.Image().Topic(metadata.ConsumerOffsets); !ok || topic.Partitions != 4 {
 		t.Errorf("got %+v, want 4 partitions", topic)
 	}
+}
+
+func TestSingleNodeCoordinatesGroups(t *testing.T) {
+	w := sizedCluster(t, 1)
+	w.nodes[1].roundTrip(wire.Request{Body: &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "g"}})
+	w.until("a shard of the coordinator is active", func() (isActive bool) {
+		w.nodes[1].node.GroupShards(func(storage.LogID, record.LeaderEpoch, *group.Shard) { isActive = true })
+		return isActive
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/quorum/quorumrecovery"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -73,4 +74,19 @@ func TestRecoveredQuorumWaitsForTheReplicaThatWasInSync(t *testing.T) {
 	if got := w.produce("t", 0); got < record.Offset(records) {
 		t.Errorf("the next offset is %d, but %d records were acknowledged", got, records)
 	}
+}
+
+func TestNodeWithTopicsStopsBesideARecoveredQuorum(t *testing.T) {
+	w := newTestCluster(t, 3, 3)
+	recovered, left := w.nodes[1], w.nodes[2]
+	w.ready()
+	recovered.create("t", 1)
+	w.produce("t", 0)
+	recovered.kill()
+	w.nodes[3].kill()
+	if err := recovered.readAsSurvivor().Recover(recovered.Wall()); err != nil {
+		t.Fatal(err)
+	}
+	recovered.start()
+	left.awaitStop(broker.ErrSuperseded)
 }

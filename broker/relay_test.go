@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/internal/wiring"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 )
@@ -28,6 +29,20 @@ func TestDetourEndsWithTimeOrAReply(t *testing.T) {
 		r.observe(PeerReply{From: peer}, start)
 		if r.avoidsLink(peer, marker, start) {
 			t.Errorf("the detour to node %d outlasts its reply", peer)
+		}
+	}
+}
+
+func TestOnlyAThirdNodeRelays(t *testing.T) {
+	const self, peer, third metadata.NodeID = 1, 2, 3
+	for controller, want := range map[metadata.NodeID]metadata.NodeID{metadata.NoNode: peer, self: peer, peer: peer, third: third} {
+		r := relay{
+			node:         &wiring.Node{ID: self, Now: func() clock.Instant { return 0 }},
+			controller:   func() metadata.NodeID { return controller },
+			markersUntil: map[metadata.NodeID]clock.Instant{peer: clock.Never},
+		}
+		if got, _ := r.nextHop(peer, &kmsg.WriteTxnMarkersRequest{}); got != want {
+			t.Errorf("with controller %d the next hop is %d, want %d", controller, got, want)
 		}
 	}
 }
