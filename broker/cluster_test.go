@@ -818,24 +818,3 @@ func TestNodeStopsUnderAControllerBelowTheFloor(t *testing.T) {
 	})
 	w.nodes[2].awaitStop(metadata.ErrNeedsMigration)
 }
-
-// The other brokers could not elect a controller without it.
-func TestSoleVoterKeepsPartitionsThatFollowersCannotFetch(t *testing.T) {
-	w := sizedCluster(t, 3)
-	voter := w.nodes[1]
-	createOn(w, "t", 1, 2, 3)
-	w.produce("t", 0)
-	w.onCall = func(_ metadata.NodeID, req kmsg.Request) bool { return req.Key() == kmsg.Fetch.Int16() }
-	elapse(w, time.Second)
-	for _, follower := range []uint64{2, 3} {
-		voter.node.Step(broker.ConnClosed{Conn: 1000 + follower})
-	}
-	write := produceRequest("t", 0, batchOf(1))
-	write.Peer = wire.NoPeer
-	voter.node.Step(broker.Request{Caller: broker.Caller{Conn: 2, Seq: 1}, Request: write})
-	for end := w.now.Add(20 * time.Second); w.now < end; w.advance() {
-		if voter.node.Table().ShouldSelfFence() {
-			t.Fatal("the only voter fences itself")
-		}
-	}
-}

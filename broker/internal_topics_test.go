@@ -89,7 +89,7 @@ func TestOffsetsTopicHasTheSettingsOfTheBrokerThatIsAsked(t *testing.T) {
 }
 
 func TestSingleNodeCoordinatesGroups(t *testing.T) {
-	w := sizedCluster(t, 1)
+	w := sizedCluster(t, 1, onlySetting(1, "offsets.topic.replication.factor=3"))
 	w.nodes[1].roundTrip(wire.Request{Body: &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "g"}})
 	w.until("a shard of the coordinator is active", func() (isActive bool) {
 		w.nodes[1].node.GroupShards(func(storage.LogID, record.LeaderEpoch, *group.Shard) { isActive = true })

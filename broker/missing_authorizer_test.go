@@ -1,8 +1,6 @@
 package broker_test
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,6 +17,8 @@ func authorizerOn(node metadata.NodeID) func(*broker.Config) {
 func TestNodeWithoutAnAuthorizerRunsOnlyUntilItRestarts(t *testing.T) {
 	w := sizedCluster(t, 3)
 	enforcing, running, returning := w.nodes[1], w.nodes[2], w.nodes[3]
+	createOn(w, "t", 3)
+	w.produce("t", 0)
 	returning.kill()
 	enforcing.kill()
 	w.options = append(w.options, authorizerOn(enforcing.id))
@@ -29,11 +29,10 @@ func TestNodeWithoutAnAuthorizerRunsOnlyUntilItRestarts(t *testing.T) {
 		t.Fatalf("nodes %v enforce ACLs, and the running node has stopped: %t", nodes, running.down)
 	}
 
-	w.lines = nil
 	returning.start() // its own metadata log has no authorizer
 	returning.awaitStop(broker.ErrMissingAuthorizer)
-	if slices.ContainsFunc(w.lines, func(line string) bool { return strings.HasPrefix(line, "serving ") }) {
-		t.Error("the node has served before it stopped")
+	if opened := returning.node.Table().Status(); len(opened) > 0 {
+		t.Errorf("the node has opened %+v", opened)
 	}
 }
 
