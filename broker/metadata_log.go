@@ -57,8 +57,7 @@ func (c *cluster) flushController() bool {
 	c.publishMetadata(now)
 	if len(out.Deltas) > 0 {
 		if err := cmp.Or(c.checkMigrated(), c.checkAuthorizer()); err != nil {
-			c.membershipOut.Joined = false // so that it opens no partition
-			c.life.stop(err)
+			c.life.stop(err) // before flushMembership would open the partitions
 			return true
 		}
 	}
