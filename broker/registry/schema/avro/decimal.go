@@ -114,7 +114,7 @@ func (bigDecimalType) encode(e *encoder, n *node, v *jsontext.Value) *mismatch {
 	scale := int64(-d.Exponent)
 	d.Exponent = 0
 	unscaled, fits := d.Integer(maxDecimalDigits)
-	if !isNumber || !fits || scale > math.MaxInt32 || scale < math.MinInt32 {
+	if !isNumber || !fits || scale > math.MaxInt32 {
 		return mismatchf("%.40s has more than %d digits, or an exponent beyond 32 bits", v.Text, maxDecimalDigits)
 	}
 	integer := twosComplement(unscaled)
