@@ -13,6 +13,7 @@ import (
 	twmb "github.com/twmb/avro"
 
 	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/internal/sys/memory"
 )
 
 // everyType has each kind of type.
@@ -64,13 +65,29 @@ func TestEveryType(t *testing.T) {
 	}
 }
 
+func TestEncodeChargesItsAllowance(t *testing.T) {
+	s := mustParse(t, `'int'`)
+	var payload []byte
+	err := memory.Run(t.Context(), func(a *memory.Allowance) (err error) {
+		payload, err = s.Within(a).Encode([]byte(`3`), "")
+		return err
+	})
+	if err != nil || !bytes.Equal(payload, longs(3)) {
+		t.Errorf("got %x, %v", payload, err)
+	}
+	if _, err := s.Within(new(memory.Allowance)).Encode([]byte(`3`), ""); !errors.Is(err, memory.ErrLimit) {
+		t.Errorf("with an empty allowance: got %v", err)
+	}
+}
+
 func TestAcceptedJSON(t *testing.T) {
 	const stringOrMap = `['string',{'type':'map','values':'int'}]`
 	for _, c := range []struct{ schema, input, output string }{
 		{`'null'`, `null`, `null`},
-		{`{'type':'array','items':'long'}`, `[7.0,-0.0,1e3,9007199254740993.0]`, `[7,0,1000,9007199254740993]`},
+		{`{'type':'array','items':'long'}`, `[7.0,-0.0,1e3,1E3,9007199254740993.0]`, `[7,0,1000,1000,9007199254740993]`},
 		{`['null','int']`, `7.0`, `{'int':7}`},
 		{`['long','double']`, `7.0`, `{'double':7}`},
+		{`['int','double']`, `7E0`, `{'double':7}`},
 		{`'long'`, `9223372036854775807`, `9223372036854775807`},
 		{`{'type':'array','items':'float'}`, `['NaN','-Infinity',1,-0.0]`, `['NaN','-Infinity',1,-0]`},
 		{`['null','string']`, `'a'`, `{'string':'a'}`},
@@ -106,11 +123,15 @@ func TestRejectedJSON(t *testing.T) {
 		{`'long'`, `7.0000000000000000001`, "not a valid long"},
 		{`'int'`, `2147483648.0`, "not a valid int"},
 		{`'long'`, `1e999999999`, "not a valid long"},
+		{`'long'`, `1e99999999999`, "not a valid long"},
 		{`'string'`, `'\ud800'`, "half of a surrogate pair"},
 		{`'float'`, `1e39`, "out of range"},
 		{`'bytes'`, `'€'`, "not U+20AC"},
 		{`['null','int']`, `'1'`, "matches no branch"},
 		{`['int','long']`, `5`, "matches both int and long; wrap it as {'int': value}"},
+		{`['long','double']`, `5`, "matches both"},
+		{`['string',{'type':'fixed','name':'F','size':36}]`, `'` + exampleUUID + `'`, "matches both"},
+		{record("R", `{'name':'a','type':'int'}`), `{'a':1,'b':2}`, "has no field 'b'"},
 		{everyType, `{'ok':true}`, "Order.count: the field is missing"},
 		{everyType, `{'okay':true}`, "has no field 'okay'"},
 		{everyType, strings.Replace(everyValue, `""]`, `1]`, 1), "Order.tags['a'][1]: expected string, got a JSON number"},

@@ -33,6 +33,10 @@ var notations = []schema.Notation{schema.Standard, schema.Numeric, schema.Readab
 
 func long(logicalType string) string { return `{'type':'long','logicalType':'` + logicalType + `'}` }
 
+func decimal(precision int) string {
+	return fmt.Sprintf(`{'type':'bytes','logicalType':'decimal','precision':%d}`, precision)
+}
+
 func TestLogicalTypes(t *testing.T) {
 	count := func(i int64) string { return string(binary.AppendVarint(nil, i)) }
 	for _, c := range []struct{ schema, input, payload, readable string }{
@@ -42,19 +46,32 @@ func TestLogicalTypes(t *testing.T) {
 		{amount, `'\u0004â'`, "\x04\xe2", `12.50`},
 		{amount, `1`, "\x64", `1.00`},
 		{amount, `123.45`, "09", `123.45`},
+		{amount, `'\u001f'`, "\x1f", `0.31`},
+		{amount, `'\u007f'`, "\x7f", `1.27`},
 		{amount, `1.28`, "\x00\x80", `1.28`},
 		{amount, `-1.28`, "\x80", `-1.28`},
 		{amount, `-0.0`, "\x00", `0.00`},
 		{amount, `9999.99`, "\x0f\x42\x3f", `9999.99`},
 		{fixedAmount, `-0.01`, "\xff\xff\xff\xff", `-0.01`},
 		{fixedAmount, `0.01`, "\x00\x00\x00\x01", `0.01`},
+		{fixedAmount, `9999.99`, "\x00\x0f\x42\x3f", `9999.99`},
+		{`{'type':'bytes','logicalType':'decimal','precision':1,'scale':1}`, `0.5`, "\x05", `0.5`},
+		{`{'type':'fixed','name':'F','size':3,'logicalType':'decimal','precision':6}`, `999999`, "\x0f\x42\x3f", `999999`},
 		{bigDecimal, `12.50`, "\x04\x04\xe2\x04", `12.50`},
 		{bigDecimal, `-1e3`, "\x02\xff\x05", `-1e3`},
+		{bigDecimal, `1e-2147483647`, "\x02\x01" + count(math.MaxInt32), `1e-2147483647`},
+		{bigDecimal, `1e2147483647`, "\x02\x01" + count(-math.MaxInt32), `1e2147483647`},
 		{stringUUID, `'` + exampleUUID + `'`, "\x48" + exampleUUID, `'` + exampleUUID + `'`},
 		{fixedUUID, `'` + strings.ToUpper(exampleUUID) + `'`, exampleBytes, `'` + exampleUUID + `'`},
 		{duration, `{'days':2,'milliseconds':256}`, "\x00\x00\x00\x00\x02\x00\x00\x00\x00\x01\x00\x00", `{'months':0,'days':2,'milliseconds':256}`},
+		{duration, `{'months':4294967295}`, "\xff\xff\xff\xff\x00\x00\x00\x00\x00\x00\x00\x00", `{'months':4294967295,'days':0,'milliseconds':0}`},
 		{date, `'2026-03-01'`, count(20513), `'2026-03-01'`},
 		{date, `-1.0`, count(-1), `'1969-12-31'`},
+		{date, `-719529`, count(-719529), `-719529`},
+		{date, `-719528`, count(-719528), `'0000-01-01'`},
+		{date, `2932896`, count(2932896), `'9999-12-31'`},
+		{date, `2932897`, count(2932897), `2932897`},
+		{timeMillis, `0`, count(0), `'00:00:00'`},
 		{timeMillis, `'23:59:59.999'`, count(86399999), `'23:59:59.999'`},
 		{long("time-micros"), `'00:00:01'`, count(1e6), `'00:00:01'`},
 		{long("timestamp-millis"), `'2023-11-14 23:13:20+01:00'`, count(17e11), `'2023-11-14T22:13:20Z'`},
@@ -69,6 +86,7 @@ func TestLogicalTypes(t *testing.T) {
 		{`['double',` + amount + `]`, `0`, strings.Repeat("\x00", 9), `{'double':0}`},
 		{`['string',` + date + `]`, `'2026-03-01'`, "\x00\x142026-03-01", `{'string':'2026-03-01'}`},
 		{`['string',` + fixedUUID + `]`, `'` + exampleUUID + `'`, "\x00\x48" + exampleUUID, `{'string':'` + exampleUUID + `'}`},
+		{`[` + fixedUUID + `,` + stringUUID + `]`, `'` + exampleUUID + `'`, "\x02\x48" + exampleUUID, `{'string':'` + exampleUUID + `'}`},
 		{record("R", `{'name':'a','type':`+amount+`,'default':'09'}`), `{}`, "\x0409", `{'a':123.45}`},
 
 		// An unknown or invalid logical type is ignored.
@@ -76,6 +94,17 @@ func TestLogicalTypes(t *testing.T) {
 		{`{'type':'bytes','logicalType':'decimal'}`, `'1'`, "1", `'1'`},
 		{`{'type':'bytes','logicalType':'decimal','precision':1,'scale':2}`, `'1'`, "1", `'1'`},
 		{`{'type':'fixed','name':'F','size':1,'logicalType':'decimal','precision':3}`, `'1'`, "1", `'1'`},
+		{`{'type':'fixed','name':'F','size':3,'logicalType':'decimal','precision':7}`, `'123'`, "123", `'123'`},
+		{decimal(0), `'1'`, "1", `'1'`},
+		{`{'type':'bytes','logicalType':'decimal','precision':'2'}`, `'1'`, "1", `'1'`},
+		{`{'type':'bytes','logicalType':'decimal','precision':2,'scale':-1}`, `'1'`, "1", `'1'`},
+		{`{'type':'bytes','logicalType':'decimal','precision':2,'scale':0.5}`, `'1'`, "1", `'1'`},
+		{`{'type':'string','logicalType':'big-decimal'}`, `'1'`, "\x021", `'1'`},
+		{`{'type':'bytes','logicalType':'duration'}`, `'1'`, "1", `'1'`},
+		{`{'type':'fixed','name':'F','size':1,'logicalType':'uuid'}`, `'1'`, "1", `'1'`},
+		{`{'type':'bytes','logicalType':'unknown'}`, `'1'`, "1", `'1'`},
+		{`{'type':'string','logicalType':'unknown'}`, `'1'`, "\x021", `'1'`},
+		{`{'type':'fixed','name':'F','size':12,'logicalType':'unknown'}`, `'twelve bytes'`, "twelve bytes", `'twelve bytes'`},
 	} {
 		s := mustParse(t, c.schema)
 		if json, err := s.In(schema.Readable).Decode([]byte(c.payload), 200); string(json) != q(c.readable) {
@@ -98,6 +127,7 @@ func TestDefaultNeedNotBeAValueOfItsLogicalType(t *testing.T) {
 	for field, want := range map[string]string{
 		`'type':` + stringUUID + `,'default':''`:                         "\x00",
 		`'type':[` + stringUUID + `,'null'],'default':'none'`:            "\x00\x08none",
+		`'type':` + stringUUID + `,'default':'12.5'`:                     "\x0812.5",
 		`'type':` + amount + `,'default':''`:                             "\x00",
 		`'type':{'type':'int','logicalType':'time-millis'},'default':-1`: "\x01",
 	} {
@@ -121,6 +151,37 @@ func TestNotations(t *testing.T) {
 	}
 }
 
+func TestOnlyTheReadableNotationPrintsUUIDsAndDurations(t *testing.T) {
+	for text, payload := range map[string]string{fixedUUID: "0123456789abcdef", duration: "0123456789ab"} {
+		for _, notation := range []schema.Notation{schema.Standard, schema.Numeric} {
+			if got, err := mustParse(t, text).In(notation).Decode([]byte(payload), 100); string(got) != `"`+payload+`"` {
+				t.Errorf("%s in notation %d: got %s, %v", text, notation, got, err)
+			}
+		}
+	}
+}
+
+func TestLongDecimalsHaveOnlyTheirUnderlyingForm(t *testing.T) {
+	for _, c := range []struct {
+		precision int
+		value     *big.Int // positive, with the top bit of its first byte clear
+		isNumber  bool
+	}{
+		{1000, new(big.Int).Lsh(big.NewInt(1), 3321), true},  // 1000 digits in 416 bytes
+		{1001, new(big.Int).Lsh(big.NewInt(1), 3322), false}, // 1001 digits
+		{2000, new(big.Int).SetBytes(bytes.Repeat([]byte("a"), 500)), false},
+	} {
+		s, payload := mustParse(t, decimal(c.precision)).In(schema.Numeric), c.value.Bytes()
+		json, err := s.Decode(payload, 10_000)
+		if isNumber := string(json) == c.value.String(); err != nil || isNumber != c.isNumber {
+			t.Errorf("%d bits: got %.40s, %v; want a number: %v", c.value.BitLen(), json, err, c.isNumber)
+		}
+		if got, err := s.Encode(json, ""); !bytes.Equal(got, payload) {
+			t.Errorf("%d bits: encoded again as %.20x, %v", c.value.BitLen(), got, err)
+		}
+	}
+}
+
 func TestForbiddenLogicalValues(t *testing.T) {
 	for _, c := range []struct{ schema, input, want string }{
 		{amount, `'12.50'`, "could be text, or the bytes of the decimal 2112952865.76"},
@@ -134,6 +195,8 @@ func TestForbiddenLogicalValues(t *testing.T) {
 		{record("R", `{'name':'a','type':`+wideAmount+`,'default':'0.00'}`), `{}`, "its default is invalid"},
 		{amount, `''`, "is not a decimal"},
 		{amount, `'€5'`, "is not a decimal"},
+		{decimal(1001), `''`, "is not a decimal"},
+		{decimal(1000), `'` + strings.Repeat("a", 500) + `'`, "is not a decimal"},
 		{amount, `'\u000fB@'`, "10000.00, which exceeds the precision"},
 		{amount, `10000`, "at most 4 digits before the point and 2 after"},
 		{amount, `12.505`, "does not fit"},
@@ -144,10 +207,21 @@ func TestForbiddenLogicalValues(t *testing.T) {
 		{bigDecimal, `'12.50'`, "without quotes"},
 		{bigDecimal, `'0.123456789012345678901234'`, "without quotes"},
 		{bigDecimal, strings.Repeat("1", maxDecimalDigits+1), "more than 1000 digits"},
+		{bigDecimal, `1e-2147483648`, "exponent beyond 32 bits"},
+		{bigDecimal, `1e2147483649`, "exponent beyond 32 bits"},
+		{bigDecimal, `'\u0000\u0000'`, "is not a decimal"},
 		{stringUUID, `'order-7'`, "is not a uuid"},
 		{fixedUUID, `'` + exampleUUID[1:] + `x'`, "is not a uuid"},
+		{stringUUID, `'00010203_0405-0607-0809-0a0b0c0d0e0f'`, "is not a uuid"},
+		{stringUUID, `'00010203-0405_0607-0809-0a0b0c0d0e0f'`, "is not a uuid"},
+		{stringUUID, `'00010203-0405-0607_0809-0a0b0c0d0e0f'`, "is not a uuid"},
+		{stringUUID, `'00010203-0405-0607-0809_0a0b0c0d0e0f'`, "is not a uuid"},
+		{`['string',` + fixedUUID + `]`, `'0123456789abcdef'`, "matches both"},
 		{duration, `'P1Y2M3DT4H5M'`, "is not a duration"},
 		{duration, `{'days':-1}`, "whole numbers"},
+		{duration, `{'days':4294967296}`, "whole numbers"},
+		{duration, `{'days':0.5}`, "whole numbers"},
+		{duration, `{'days':'1'}`, "whole numbers"},
 		{duration, `{'hours':1}`, "whole numbers"},
 		{date, `'2026-02-30'`, "write it as '2026-03-01', or as the days since 1970"},
 		{date, `1700000000000`, "days since 1970"},
@@ -169,7 +243,7 @@ func TestForbiddenLogicalValues(t *testing.T) {
 
 func TestOnlyTheStandardNotationTakesTextAsADecimalsBytes(t *testing.T) {
 	s := mustParse(t, wideAmount)
-	for _, input := range []string{`"1"`, `"09"`, `"12,50"`, `"£5"`, `"NaN"`, `"12\n"`, `"N/A\r\n"`, `"12.50¢"`, `"12.50\u0000"`} {
+	for _, input := range []string{`"1"`, `"09"`, `"12,50"`, `"1.5"`, `"1250"`, `"~ 5"`, `"£5"`, `"NaN"`, `"12\n"`, `"N/A\r\n"`, `"12.50¢"`, `"12.50\u0000"`} {
 		mustEncode(t, s, input)
 		_, err := s.In(schema.Numeric).Encode([]byte(input), "")
 		wantError(t, err, schema.ErrMismatch, "could be text")
@@ -183,6 +257,9 @@ func TestForbiddenLogicalValuesAreDecoded(t *testing.T) {
 		{amount, "", `""`},
 		{amount, strings.Repeat("a", 500), `"` + strings.Repeat("a", 500) + `"`},
 		{bigDecimal, "12.50", `"12.50"`},
+		{bigDecimal, "\x02a", `"\u0002a"`},                       // no scale
+		{bigDecimal, "\x02abc", `"\u0002abc"`},                   // a byte after the scale
+		{bigDecimal, "\x02a\xe0\xe0\xe0\xe0b", `"\u0002aààààb"`}, // a scale beyond 32 bits
 		{stringUUID, "\x02a", `"a"`},
 		{timeMillis, "\x01", `-1`},
 	} {

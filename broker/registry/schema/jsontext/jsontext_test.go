@@ -9,9 +9,12 @@ import (
 )
 
 func TestPrint(t *testing.T) {
+	// An object with these members is indexed by name.
+	const many = `"b":1,"c":1,"d":1,"e":1,"f":1,"g":1,"h":1,"i":1,"j":1,"k":1,"l":1,"m":1,"n":1,"o":1,"p":1,"q":1,"r":1`
 	for _, c := range []struct{ text, compact, sorted string }{
 		{` { "b" : [ 1.50 , -2e+3 , { } ] , "a" : null } `, `{"b":[1.50,-2e+3,{}],"a":null}`, `{"a":null,"b":[1.50,-2e+3,{}]}`},
 		{`[{"b":1,"a":true,"b":false}]`, `[{"b":false,"a":true}]`, `[{"a":true,"b":false}]`},
+		{`{"a":1,` + many + `,"z":1,"z":2,"a":3}`, `{"a":3,` + many + `,"z":2}`, `{"a":3,` + many + `,"z":2}`},
 		{`"\u00e9\/<\u001f\n\\\""`, `"é/<\u001F\n\\\""`, `"é/<\u001F\n\\\""`},
 	} {
 		v, err := Parse([]byte(c.text), 3)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math/big"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -12,9 +13,11 @@ import (
 
 func FuzzAgreesWithEncodingJSON(f *testing.F) {
 	for _, text := range []string{
-		` {"a" : [1, -0.5e+3, true, false, null, {}, []], "a":"\"\\\/\b\f\n\r\t \u00e9\ud83d\ude00\ud800\u0041"} `,
+		` {"a" : [1, -0.5e+3, true, false, null, {}, []], "b":1, "b":"\"\\\/\b\f\n\r\t \u00e9\ud83d\ude00\ud800\u0041"} `,
 		`{"a":1,"b":1,"c":1,"d":1,"e":1,"f":1,"g":1,"h":1,"i":1,"j":1,"k":1,"l":1,"m":1,"n":1,"o":1,"p":1,"q":1,"r":1,"a":2,"r":2}`,
 		``, `01`, `-`, `1.`, `1e`, `.5`, `[1,]`, `[1 2]`, `{"a"}`, `{"a":1,}`, `{1:1}`, `"\u12"`, `"\u+123"`, `"\x"`, "\"\n\"", `"\`, `nul`, `1 1`, "[\x00]", `[[[[[]]]]]`,
+		`19`, `1E-2`, `true`, "\t[1\r,2\n]", `"\na"`, `"\ud83dxude00"`,
+		`nulL`, `{"a",1}`, `{a":1}`, `{"a`, `"\u123`, `"\x1234"`, "\"\x1f\"",
 		"[" + strings.Repeat(`{"a":[1,2]},`, 70) + "0]",
 	} {
 		f.Add([]byte(text))
@@ -27,6 +30,7 @@ func FuzzAgreesWithEncodingJSON(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		const maxDepth = 4
+		text = slices.Clip(text) // so that slicing beyond its end panics
 		got, err := Unmarshal(text, maxDepth)
 		if valid := json.Valid(text) && utf8.Valid(text) && CheckDepth(text, maxDepth) == nil; valid != (err == nil) {
 			t.Fatalf("%q: got %v, want valid: %v", text, err, valid)
@@ -57,10 +61,40 @@ func FuzzAgreesWithEncodingJSON(f *testing.F) {
 func TestCheckSurrogates(t *testing.T) {
 	for text, valid := range map[string]bool{
 		`"\ud83d\ude00\ufffd"`: true, `"\\ud800"`: true, `"\ud83d"`: false, `"\ude00\ud83d"`: false, `"\\\udcff"`: false,
+		`"\u0041\ud800"`: false,
 	} {
 		if err := CheckSurrogates([]byte(text)); (err == nil) != valid {
 			t.Errorf("%s: got %v", text, err)
 		}
+	}
+}
+
+func TestParseDecimal(t *testing.T) {
+	for literal, want := range map[string]Decimal{
+		"019":           {Digits: "19"},
+		"-12.50":        {Negative: true, Digits: "1250", Exponent: -2},
+		"-0.0":          {Exponent: -1},
+		"1.5E+3":        {Digits: "15", Exponent: 2},
+		"1e-2147483648": {Digits: "1", Exponent: -2147483648},
+	} {
+		if got, ok := ParseDecimal(literal); !ok || got != want {
+			t.Errorf("%s: got %#v, %v; want %#v", literal, got, ok, want)
+		}
+	}
+	for _, literal := range []string{"", "-", "+1", ".5", "1.", "1.x", "1/2", "1:2", "e1", "1e", "1e2147483648"} {
+		if got, ok := ParseDecimal(literal); ok {
+			t.Errorf("%q is accepted as %s", literal, got)
+		}
+	}
+}
+
+func TestIntegerLimitsItsDigits(t *testing.T) {
+	d := Decimal{Negative: true, Digits: "12", Exponent: 1}
+	if got, ok := d.Integer(3); !ok || got != "-120" {
+		t.Errorf("with 3 digits: got %q, %v", got, ok)
+	}
+	if got, ok := d.Integer(2); ok {
+		t.Errorf("with 2 digits: got %q", got)
 	}
 }
 

@@ -88,6 +88,21 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+func TestNotationsShareACache(t *testing.T) {
+	registry := &fakeRegistry{schemas: map[schema.ID]schema.Source{1: {Text: `{"type":"int","logicalType":"date"}`}}}
+	standard := New(registry, DefaultCacheBytes)
+	readable := standard.In(schema.Readable)
+	for _, c := range []struct {
+		codec *Codec
+		want  string
+	}{{readable, `"1970-01-02"`}, {standard, `1`}, {readable, `"1970-01-02"`}} {
+		if got, err := c.codec.Decode(t.Context(), join(1, []byte{2}), nil, 100); string(got.JSON) != c.want {
+			t.Errorf("got %s, %v; want %s", got.JSON, err, c.want)
+		}
+	}
+	registry.wantLookups(t, 1)
+}
+
 func TestOtherFormats(t *testing.T) {
 	registry := &fakeRegistry{schemas: map[schema.ID]schema.Source{
 		1: {Format: schema.Protobuf, Text: `syntax = "proto3"; message A {} message B { int32 n = 1; }`},

@@ -18,6 +18,8 @@ func TestEqualCopiesMayShareAnID(t *testing.T) {
 		{draft4, `{'id':'/place','type':'string'}`, "/place"},
 		{draft2020, `{'$id':'/place','$anchor':'a','type':'string'}`, "/place#a"},
 		{draft2020, `{'$anchor':'place','type':'string'}`, "#place"},
+		{`'x-note':{'$id':'%'},`, `{'$id':'/place','type':'string'}`, "/place"},
+		{draft2020 + `'$defs':{'a':{'$dynamicAnchor':'a','type':'string'},'b':{'$dynamicRef':'#a'}},`, `{'$id':'/place','type':'string'}`, "#/$defs/b"},
 	} {
 		s := mustParse(t, `{`+c.root+`'properties':{'before':`+c.copied+`,'after':`+c.copied+`,'later':`+c.copied+`,'other':{'$ref':'`+c.ref+`'}}}`)
 		for _, name := range []string{"before", "after", "later", "other"} {
@@ -30,6 +32,12 @@ func TestEqualCopiesMayShareAnID(t *testing.T) {
 			t.Errorf("the stored text has changed: %s", s.Text())
 		}
 	}
+}
+
+func TestValueOfAnUnknownKeywordIsNotACopy(t *testing.T) {
+	const place = `{'$id':'#place','type':'string'}`
+	s := mustParse(t, `{'note':`+place+`,'properties':{'a':`+place+`,'b':{'$ref':'#place'}}}`)
+	wantError(t, s.Validate([]byte(`{"b":1}`)), schema.ErrMismatch, "want string")
 }
 
 func TestDifferentSubschemasMayNotShareAnID(t *testing.T) {

@@ -66,6 +66,7 @@ func TestPatternsMeanWhatTheyDoInECMAScript(t *testing.T) {
 		{`^[^][]$`, "a", "["},
 		{`^\Q\s\E$`, `\s`, " "},
 		{`(?i)^a\sb$`, "A B", "ab"},
+		{`(?i)^\S[\S]$`, "\u00a0\u00a0", "a "},
 	} {
 		p := compiledPattern(c.pattern)
 		if p == nil || !p.MatchString(c.match) || p.MatchString(c.mismatch) {
@@ -164,6 +165,13 @@ func TestLookaheadIsBounded(t *testing.T) {
 func TestLookaheadInvalidatesNoSchema(t *testing.T) {
 	for _, text := range []string{`{'pattern':'(?=a'}`, `{'pattern':'(?=a)[b'}`, `{'allOf':[` + repeat(200, `{'pattern':'(?!$I)x{1000}'}`) + `]}`} {
 		wantError(t, mustParse(t, text).Validate([]byte(`""`)), schema.ErrMismatch, "cannot be checked")
+	}
+}
+
+func TestNamedGroupIsNotTakenForALookahead(t *testing.T) {
+	for _, name := range []string{positiveGroup, negativeGroup} {
+		s := mustParse(t, `{'pattern':'(?<`+name+`>a)(?!b)'}`)
+		wantError(t, s.Validate([]byte(`"ab"`)), schema.ErrMismatch, "cannot be checked")
 	}
 }
 
