@@ -92,6 +92,7 @@ func TestAcceptedJSON(t *testing.T) {
 		{`{'type':'array','items':'float'}`, `['NaN','-Infinity',1,-0.0]`, `['NaN','-Infinity',1,-0]`},
 		{`['null','string']`, `'a'`, `{'string':'a'}`},
 		{`['null','string']`, `{'null':null}`, `null`},
+		{`['null','double']`, `'NaN'`, `{'double':'NaN'}`},
 		{`['double','string']`, `'NaN'`, `{'string':'NaN'}`},
 		{`['int','long']`, `3000000000`, `{'long':3000000000}`},
 		{`['int','long']`, `{'int':5}`, `{'int':5}`},

@@ -300,7 +300,7 @@ type suitability int
 
 const (
 	unsuited    suitability = iota
-	convertible             // a natural form, or a number with a point for an integer
+	convertible             // a natural form, a number with a point for an integer, or a string such as "NaN" for a float
 	native                  // as Avro's JSON encoding writes the branch
 )
 
@@ -313,7 +313,7 @@ func (e *encoder) suitability(branch *node, v *jsontext.Value) suitability {
 		return convertible
 	case v.Kind == jsonKinds[branch.kind]:
 		return native
-	case e.isNatural(branch, v):
+	case e.isNatural(branch, v), branch.kind.floating() && isNonFinite(v):
 		return convertible
 	}
 	return unsuited
