@@ -1,6 +1,7 @@
 package logcopy
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -16,16 +17,30 @@ import (
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
-const modelPartitions, modelMaxBytes = 5, 2
+const modelPartitions, modelMaxBytes, modelLogStart = 5, 2, 1
+
+// fault is what happens to one fetch.
+type fault string
+
+const (
+	noFault      fault = "none"
+	lostRequest  fault = "lost request"
+	lostResponse fault = "lost response"
+	throttled    fault = "throttled"
+	rejected     fault = "rejected" // the response has an error and the session's id
+)
+
+var faults = []fault{noFault, lostRequest, lostResponse, throttled, rejected}
 
 // modelLeader leads the topic "t", in which each offset is a byte. It keeps one session, and is its client's clock.
 type modelLeader struct {
 	kclient.Immediate
-	now       clock.Instant
-	ends      [modelPartitions]int64
-	failing   [modelPartitions]bool
-	throttles bool
-	loses     bool // the response
+	now     clock.Instant
+	ends    [modelPartitions]int64
+	failing [modelPartitions]bool
+	fault   fault
+	// ignoresSessions makes every fetch a full one, as before version 7.
+	ignoresSessions bool
 
 	id, epoch int32
 	offsets   map[int32]int64 // the session's partitions
@@ -37,12 +52,19 @@ func (l *modelLeader) Now() clock.Instant { return l.now }
 
 func (l *modelLeader) Request(_ int32, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.FetchRequest)
-	if req.SessionEpoch == 0 {
+	if l.fault == lostRequest {
+		return nil, io.EOF
+	}
+	isFull := req.SessionEpoch == 0 || l.ignoresSessions
+	if isFull {
 		l.id, l.epoch, l.offsets, l.sentEnds = l.id+1, 0, map[int32]int64{}, map[int32]int64{}
 	} else if req.SessionID != l.id || req.SessionEpoch != l.epoch {
 		return &kmsg.FetchResponse{ErrorCode: kerr.FetchSessionIDNotFound.Code}, nil
 	}
 	l.epoch++
+	if l.fault == rejected {
+		return &kmsg.FetchResponse{SessionID: l.id, ErrorCode: kerr.UnknownServerError.Code}, nil
+	}
 	for _, p := range req.Topics[0].Partitions {
 		l.offsets[p.Partition] = p.FetchOffset
 	}
@@ -53,13 +75,16 @@ func (l *modelLeader) Request(_ int32, r kmsg.Request) (kmsg.Response, error) {
 		}
 	}
 	resp := &kmsg.FetchResponse{SessionID: l.id, Topics: []kmsg.FetchResponseTopic{{Topic: "t"}}}
-	if l.throttles {
+	if l.ignoresSessions {
+		resp.SessionID = 0
+	}
+	if l.fault == throttled {
 		resp.ThrottleMillis = 1
 	} else {
-		resp.Topics[0].Partitions = l.collect(req.SessionEpoch == 0)
+		resp.Topics[0].Partitions = l.collect(isFull)
 	}
 	l.named = len(req.Topics[0].Partitions) + len(resp.Topics[0].Partitions)
-	if l.loses {
+	if l.fault == lostResponse {
 		return nil, io.EOF
 	}
 	return resp, nil
@@ -76,7 +101,9 @@ func (l *modelLeader) collect(isFull bool) (partitions []Fetched) {
 			partitions = append(partitions, Fetched{Partition: index, ErrorCode: kerr.KafkaStorageError.Code})
 			delete(l.sentEnds, index)
 		case !ok || sent != l.ends[index] || size > 0:
-			partitions = append(partitions, Fetched{Partition: index, HighWatermark: l.ends[index], RecordBatches: make([]byte, size)})
+			partitions = append(partitions, Fetched{
+				Partition: index, LogStartOffset: min(modelLogStart, l.ends[index]), HighWatermark: l.ends[index], RecordBatches: make([]byte, size),
+			})
 			l.sentEnds[index], room = l.ends[index], room-size
 		}
 	}
@@ -86,13 +113,15 @@ func (l *modelLeader) collect(isFull bool) (partitions []Fetched) {
 type sessionUser struct {
 	modelLeader
 	session Session
+	topicID [16]byte
 	copied  [modelPartitions]int64
 }
 
 func (u *sessionUser) fetch(indexes ...int32) ([]*Fetched, error) {
 	var positions []Position
 	for _, i := range indexes {
-		positions = append(positions, Position{Route: kclient.Route{TopicPartition: kclient.TopicPartition{Topic: "t", Partition: i}}, Offset: record.Offset(u.copied[i])})
+		route := kclient.Route{TopicPartition: kclient.TopicPartition{Topic: "t", Partition: i}, TopicID: u.topicID}
+		positions = append(positions, Position{Route: route, Offset: record.Offset(u.copied[i])})
 	}
 	u.now = max(u.now, 1)
 	options := FetchOptions{FetchOptions: kclient.FetchOptions{MaxBytes: modelMaxBytes}, Session: &u.session}
@@ -105,6 +134,37 @@ func (u *sessionUser) fetch(indexes ...int32) ([]*Fetched, error) {
 	return fetched, err
 }
 
+// checkFetch fetches under a fault, and compares the results with the leader's logs.
+func (u *sessionUser) checkFetch(t rapid.TB, f fault, indexes ...int32) {
+	t.Helper()
+	u.fault = f
+	fetched, err := u.fetch(indexes...)
+	if succeeds := f == noFault || f == throttled; (err == nil) != succeeds {
+		t.Fatalf("the error is %v", err)
+	}
+	if got := slices.Sorted(maps.Keys(u.offsets)); err == nil && !slices.Equal(got, slices.Sorted(slices.Values(indexes))) {
+		t.Fatalf("the leader's session has %v", got)
+	}
+	for i, p := range fetched {
+		index := indexes[i]
+		switch {
+		case p == nil && f == noFault && recordBytes(fetched) < modelMaxBytes:
+			t.Fatalf("partition %d has no result", index)
+		case p == nil:
+		case p.Partition != index:
+			t.Fatalf("partition %d has the result of %d", index, p.Partition)
+		case (p.ErrorCode != 0) != u.failing[index]:
+			t.Fatalf("partition %d has the error %d", index, p.ErrorCode)
+		case p.ErrorCode == 0 && p.HighWatermark != u.ends[index]:
+			t.Fatalf("partition %d ends at %d, want %d", index, p.HighWatermark, u.ends[index])
+		case p.ErrorCode == 0 && p.LogStartOffset != min(modelLogStart, u.ends[index]):
+			t.Fatalf("partition %d starts at %d", index, p.LogStartOffset)
+		case u.copied[index] > u.ends[index]:
+			t.Fatalf("partition %d has returned records twice", index)
+		}
+	}
+}
+
 func TestSessionReportsOnlyThePresent(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		u, partition, rarely := &sessionUser{}, rapid.Int32Range(0, modelPartitions-1), rapid.SampledFrom([]bool{false, false, false, true})
@@ -114,31 +174,47 @@ func TestSessionReportsOnlyThePresent(t *testing.T) {
 			"evict":  func(*rapid.T) { u.id++ },
 			"fetch": func(t *rapid.T) {
 				indexes := rapid.SliceOfNDistinct(partition, 1, modelPartitions, rapid.ID).Draw(t, "partitions")
-				u.throttles, u.loses = rarely.Draw(t, "throttles"), rarely.Draw(t, "loses")
-				fetched, err := u.fetch(indexes...)
-				if (err != nil) != u.loses {
-					t.Fatalf("the error is %v", err)
-				}
-				if got := slices.Sorted(maps.Keys(u.offsets)); !slices.Equal(got, slices.Sorted(slices.Values(indexes))) {
-					t.Fatalf("the leader's session has %v", got)
-				}
-				for i, p := range fetched {
-					index := indexes[i]
-					switch {
-					case p == nil && !u.throttles && recordBytes(fetched) < modelMaxBytes:
-						t.Fatalf("partition %d has no result", index)
-					case p == nil:
-					case (p.ErrorCode != 0) != u.failing[index]:
-						t.Fatalf("partition %d has the error %d", index, p.ErrorCode)
-					case p.ErrorCode == 0 && p.HighWatermark != u.ends[index]:
-						t.Fatalf("partition %d ends at %d, want %d", index, p.HighWatermark, u.ends[index])
-					case u.copied[index] > u.ends[index]:
-						t.Fatalf("partition %d has returned records twice", index)
-					}
-				}
+				u.checkFetch(t, rapid.OneOf(rapid.Just(noFault), rapid.SampledFrom(faults)).Draw(t, "fault"), indexes...)
 			},
 		})
 	})
+}
+
+func TestSessionContinuesAfterEachFault(t *testing.T) {
+	for _, f := range faults {
+		for _, ignoresSessions := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, ignoresSessions=%t", f, ignoresSessions), func(t *testing.T) {
+				u := &sessionUser{modelLeader: modelLeader{ignoresSessions: ignoresSessions}}
+				u.ends[1] = 1
+				u.checkFetch(t, noFault, 0, 1)
+				u.ends[1] = 2
+				u.checkFetch(t, f, 0, 1)
+				for range 3 { // the last finds the partition idle
+					u.checkFetch(t, noFault, 0, 1)
+				}
+			})
+		}
+	}
+}
+
+func TestSessionEndsWithItsTopic(t *testing.T) {
+	u := &sessionUser{}
+	u.ends[1] = 1
+	u.checkFetch(t, noFault, 0, 1)
+	u.checkFetch(t, noFault, 0, 1)
+	u.topicID, u.copied[1] = [16]byte{1}, 0
+	u.checkFetch(t, noFault, 0, 1)
+	if u.copied[1] != 1 {
+		t.Error("the first record of the new topic is skipped")
+	}
+}
+
+func TestLoadingLeaderIsNoError(t *testing.T) {
+	loading := Fetched{ErrorCode: kerr.NotLeaderForPartition.Code, HighWatermark: 5}
+	resp := &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []Fetched{loading}}}}
+	if fetched, _, _ := results(resp, make([]Position, 1)); fetched[0].ErrorCode != 0 {
+		t.Errorf("got %+v", fetched[0])
+	}
 }
 
 func TestSessionNamesNoIdlePartition(t *testing.T) {
