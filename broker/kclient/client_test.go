@@ -1,6 +1,7 @@
 package kclient
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,12 +11,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/pawlbroker/pawl/broker/backup/backupwire"
+	"github.com/pawlbroker/pawl/broker/monitor/grouplag"
 )
 
 // fakeCluster has the topic "t". Partition 0 is healthy, 1 has a leader that is down, 2 has none, 3 has moved, and 4 is
 // missing from responses. Logs have the offsets [10, 100).
 type fakeCluster struct {
 	sent []string
+	// positions says how far the groups without a commit have read.
+	positions FetchOffsets
+	// losesMetadata leaves Metadata requests without a response.
+	losesMetadata bool
 	// respond fills in the responses of other APIs.
 	respond func(kmsg.Request, kmsg.Response)
 }
@@ -26,7 +34,7 @@ func (f *fakeCluster) client() *Client { return &Client{Runtime: Immediate{}, Tr
 
 func (f *fakeCluster) Request(node int32, req kmsg.Request) (kmsg.Response, error) {
 	f.sent = append(f.sent, fmt.Sprint(kmsg.NameForKey(req.Key()), " ", node))
-	if node == downNode {
+	if node == downNode || f.losesMetadata && req.Key() == kmsg.Metadata.Int16() {
 		return nil, io.EOF
 	}
 	req.SetVersion(req.MaxVersion())
@@ -44,7 +52,9 @@ func (f *fakeCluster) Request(node int32, req kmsg.Request) (kmsg.Response, erro
 		for _, p := range req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions {
 			if code, ok := codes[p.Partition]; ok {
 				offset := map[int64]int64{Earliest: 10, Latest: 100}[p.Timestamp]
-				t.Partitions = append(t.Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, Offset: offset, ErrorCode: code})
+				t.Partitions = append(t.Partitions, kmsg.ListOffsetsResponseTopicPartition{
+					Partition: p.Partition, Offset: offset, ErrorCode: code, UnknownTags: f.listPositions(&p.UnknownTags),
+				})
 				codes[p.Partition] = kerr.InvalidRequest.Code // for a duplicate
 			}
 		}
@@ -53,6 +63,22 @@ func (f *fakeCluster) Request(node int32, req kmsg.Request) (kmsg.Response, erro
 		f.respond(req, resp)
 	}
 	return resp, nil
+}
+
+func (f *fakeCluster) listPositions(request *kmsg.Tags) (response kmsg.Tags) {
+	values := map[uint32][]byte{}
+	request.Each(func(key uint32, value []byte) { values[key] = value })
+	consumers, groups := values[grouplag.Tag], values[grouplag.GroupsTag]
+	var positions []byte
+	for at := 0; at < len(consumers); at += 8 {
+		reader := grouplag.Reader{
+			Group:    grouplag.Group(binary.BigEndian.Uint64(groups[at:])),
+			Consumer: grouplag.Consumer(binary.BigEndian.Uint64(consumers[at:])),
+		}
+		positions = binary.BigEndian.AppendUint64(positions, uint64(f.positions.Of(reader)))
+		response.Set(grouplag.Tag, positions)
+	}
+	return response
 }
 
 func TestPartitionsFailIndependently(t *testing.T) {
@@ -197,5 +223,33 @@ func TestFetchErrors(t *testing.T) {
 		if data, err := f.client().Fetch(Route{}, 0, FetchOptions{}); err != want || (data != nil) != (want == kerr.OffsetOutOfRange) {
 			t.Errorf("got %v, %v, want %v", data, err, want)
 		}
+	}
+}
+
+func TestFetchClearsOnlyTheErrorOfALoadingLeader(t *testing.T) {
+	for _, test := range []struct {
+		code          *kerr.Error
+		highWatermark int64
+		want          error
+	}{
+		{kerr.NotLeaderForPartition, 1, nil},
+		{kerr.NotLeaderForPartition, 0, kerr.NotLeaderForPartition},
+		{kerr.OffsetOutOfRange, 1, kerr.OffsetOutOfRange},
+	} {
+		f := &fakeCluster{respond: func(_ kmsg.Request, resp kmsg.Response) {
+			partitions := []kmsg.FetchResponseTopicPartition{{ErrorCode: test.code.Code, HighWatermark: test.highWatermark}}
+			resp.(*kmsg.FetchResponse).Topics = []kmsg.FetchResponseTopic{{Partitions: partitions}}
+		}}
+		if _, err := f.client().Fetch(Route{}, 0, FetchOptions{}); err != test.want {
+			t.Errorf("%s with the high watermark %d: got %v, want %v", test.code.Message, test.highWatermark, err, test.want)
+		}
+	}
+}
+
+func TestTopicFollowsSizeOnlyWithTheTag(t *testing.T) {
+	var plain, tagged kmsg.MetadataResponseTopic
+	backupwire.FollowsSize.Set(&tagged.UnknownTags)
+	if without, with := NewTopic(plain).FollowsSize, NewTopic(tagged).FollowsSize; without || !with {
+		t.Errorf("got %t without the tag and %t with it", without, with)
 	}
 }

@@ -39,6 +39,56 @@ func TestLag(t *testing.T) {
 	}
 }
 
+func TestLagCountsFromTheCommitOrElseTheLeadersPosition(t *testing.T) {
+	const none = grouplag.Unknown
+	tp := TopicPartition{"t", 0}
+	for name, test := range map[string]struct {
+		hasMember                bool
+		committed, position, lag int64
+	}{
+		"member":                    {true, none, 40, 60},
+		"member at the end":         {true, none, 100, 0},
+		"member without a position": {true, none, none, -1},
+		"member with a commit":      {true, 0, 100, 90},
+		"stopped":                   {false, none, 99, 1},
+		"stopped at the end":        {false, none, 100, -1},
+	} {
+		g := &Group{ID: "g", Type: Classic, Offsets: GroupOffsets{Offsets: []GroupOffset{{TopicPartition: tp, Offset: test.committed}}}}
+		reader := grouplag.Reader{Group: grouplag.GroupOf("g")}
+		if test.hasMember {
+			g.Members = []Member{{ClientID: "client", Host: "/host", Assignment: []TopicPartition{tp}}}
+			reader.Consumer = grouplag.ConsumerOf("client", "host")
+		}
+		f := &fakeCluster{positions: FetchOffsets{reader: test.position}}
+		f.client().MeasureLag(everyPartition, g)
+		if got := g.Positions[0].Lag; got != test.lag {
+			t.Errorf("%s: the lag is %d, want %d", name, got, test.lag)
+		}
+	}
+}
+
+func TestLoadOffsetsNamesTheTopics(t *testing.T) {
+	f := &fakeCluster{respond: func(_ kmsg.Request, resp kmsg.Response) {
+		partitions := make([]kmsg.OffsetFetchResponseGroupTopicPartition, 1)
+		resp.(*kmsg.OffsetFetchResponse).Groups = []kmsg.OffsetFetchResponseGroup{{Topics: []kmsg.OffsetFetchResponseGroupTopic{
+			{TopicID: [16]byte{1}, Partitions: partitions}, {TopicID: [16]byte{2}, Partitions: partitions},
+		}}}
+	}}
+	g := &Group{}
+	f.client().LoadOffsets(g)
+	if o := g.Offsets.Offsets[0]; o.Topic != "t" || o.Err != nil {
+		t.Errorf("the offset in a known topic is %+v", o)
+	}
+	if o := g.Offsets.Offsets[1]; o.Err != kerr.UnknownTopicID {
+		t.Errorf("the offset in a deleted topic is %+v", o)
+	}
+	f.losesMetadata = true
+	f.client().LoadOffsets(g)
+	if !NoResponse(g.Offsets.Err) {
+		t.Errorf("without metadata, the group has the error %v", g.Offsets.Err)
+	}
+}
+
 func TestLagIsUnknownWithoutAPosition(t *testing.T) {
 	for groupType, want := range map[string]int{Consumer: 5, Classic: 1, Share: 1} { // this classic group chooses its own partitions
 		g := &Group{Type: groupType, Offsets: GroupOffsets{Offsets: []GroupOffset{{TopicPartition: TopicPartition{"t", 4}}}}}
@@ -64,7 +114,7 @@ func TestLagIsUnknownWithoutCoordinator(t *testing.T) {
 
 func TestFindGroupTriesEachType(t *testing.T) {
 	streams := kmsg.StreamsGroupDescribeResponseGroup{
-		Group: "g", State: "Stable", Members: make([]kmsg.StreamsGroupDescribeResponseGroupMember, 1),
+		Group: "g", State: "Stable", Members: make([]kmsg.StreamsGroupDescribeResponseGroupMember, 2), // the second is idle
 		Topology: &kmsg.StreamsGroupDescribeResponseGroupTopology{Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
 			{SubtopologyID: "0", SourceTopics: []string{"t"}},
 		}},
@@ -91,6 +141,12 @@ func TestFindGroupTriesEachType(t *testing.T) {
 	if m := g.Members[0]; !slices.Equal(m.Assignment, []TopicPartition{{"t", 2}}) || !slices.Equal(m.ActiveTasks, []string{"0_2", "0_9"}) {
 		t.Errorf("got %+v", m)
 	}
+	streams.Members[0].Assignment.ActiveTasks[0].Partitions = []int32{2}
+	f.losesMetadata = true
+	if g, err := f.client().FindGroup("g"); !NoResponse(err) {
+		t.Errorf("without metadata: %+v, %v", g, err)
+	}
+	f.losesMetadata = false
 	streams.ErrorCode = kerr.GroupIDNotFound.Code
 	if g, err := f.client().FindGroup("g"); err != nil || g.Type != Classic || g.State != Dead {
 		t.Errorf("a group that does not exist: %+v, %v", g, err)
