@@ -35,6 +35,12 @@ func TestSecretSettingsAreRedacted(t *testing.T) {
 	}
 }
 
+func TestDeletedSecretKeepsItsNullValue(t *testing.T) {
+	if got := redactSetting("ssl.key.password", nil); got != nil {
+		t.Errorf("got %q", *got)
+	}
+}
+
 func TestDeadLettersAreRedacted(t *testing.T) {
 	records := []byte("user records")
 	req := &kmsg.ProduceRequest{Version: 13, Topics: []kmsg.ProduceRequestTopic{{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}}}}
