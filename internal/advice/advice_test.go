@@ -29,6 +29,7 @@ func TestCommandsQuoteTheirNames(t *testing.T) {
 		"pawl x --to 3 -- -a 0, 1.5% of it":     Sprintf("`pawl x %s 0 --to %d`, %.1f%% of it", "-a", 3, 1.5),
 		"pawl x t --set 'k=a b' --set 'k=%d;'":  Sprintf("`pawl x %s %s --set k=%s`", "t", []string{"--set", "k=a b"}, "%d;"),
 		`pawl x $'a\n\047' $'a\\0b' '' '=a' a=`: Sprintf("`pawl x %s %s %s %s %s`", "a\n'", "a\x00b", "", "=a", "a="),
+		`pawl x $'\037 ~\177\134' $'\377'`:      Sprintf("`pawl x %s %s`", "\x1f ~\x7f\\", "\xff"),
 	} {
 		if got != want {
 			t.Errorf("got %s, want %s", got, want)
