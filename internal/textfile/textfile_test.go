@@ -38,10 +38,31 @@ func TestLongUTF16ReadByteByByte(t *testing.T) {
 	}
 }
 
+func TestTextDoesNotDependOnWhereReadsEnd(t *testing.T) {
+	const text, want = "\na\rb\nc\r\n\U00013400😊", "\na\nb\nc\n\U00013400😊" // in UTF-16, those runes have the bytes CR and LF
+	little, _ := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+text)))
+	for _, file := range [][]byte{[]byte(text), little} {
+		for at := range file {
+			r := io.MultiReader(bytes.NewReader(file[:at]), iotest.OneByteReader(bytes.NewReader(file[at:])))
+			if got, err := io.ReadAll(NewReader(r)); err != nil || string(got) != want {
+				t.Errorf("%q with a first read of %d bytes: got %q, %v", file, at, got, err)
+			}
+		}
+	}
+}
+
+func TestFirstLine(t *testing.T) {
+	for text, want := range map[string]string{"a b ": "a b ", "a\nb\n": "a", "a\r\n": "a", "\na": ""} {
+		if got := FirstLine(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestLineDoesNotWaitForMoreInput(t *testing.T) {
 	for _, line := range []string{"\n", "a\n", "a\r", "\xff\xfea\x00\n\x00"} {
 		later := strings.NewReader("later")
-		_, err := bufio.NewReader(NewReader(io.MultiReader(strings.NewReader(line), later))).ReadString('\n')
+		_, err := bufio.NewReader(NewReader(io.MultiReader(iotest.OneByteReader(strings.NewReader(line)), later))).ReadString('\n')
 		if err != nil || later.Len() != len("later") {
 			t.Errorf("%q: read past the line: %v", line, err)
 		}
