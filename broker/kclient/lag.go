@@ -188,6 +188,6 @@ func (g *Group) Lag() (sum int64, complete bool) {
 // LagIsLowerBound reports whether Lag omits a partition, or counts from a position that the group has not committed.
 func (g *Group) LagIsLowerBound() bool {
 	return g.Offsets.Err != nil || slices.ContainsFunc(g.Positions, func(p *Position) bool {
-		return p.Lag < 0 || g.Type != Share && p.Committed < 0 && p.HasRecords
+		return p.Lag < 0 || p.Committed < 0 && p.HasRecords
 	})
 }
