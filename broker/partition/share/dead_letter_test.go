@@ -1,6 +1,8 @@
 package share
 
 import (
+	"bytes"
+	"maps"
 	"testing"
 	"time"
 
@@ -8,12 +10,34 @@ import (
 	"github.com/pawlbroker/pawl/broker/metadata"
 )
 
-func TestFateOfARejectedRecord(t *testing.T) {
-	queueID, oldQueueID := metadata.TopicID{3}, metadata.TopicID{4}
-	enabled := []metadata.Config{{Name: queueEnableConfig, Value: "true"}}
-	named := func(topic string) metadata.Record {
-		return &metadata.ConfigureGroup{Group: "g", Name: metadata.DeadLetterTopicConfig, Value: topic}
+// rejectRecords has the first records of a partition rejected under the given metadata, and lets a second pass.
+func (h *testHost) rejectRecords(count int64, records ...metadata.Record) {
+	h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeDefaults},
+		&metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: "errors.deadletterqueue.auto.create.topics.enable", Value: "true"})
+	for _, r := range records {
+		h.apply(r)
 	}
+	h.fetch("a", 10)
+	h.want(h.ack("a", 0, 0, count-1, ackReject))
+	h.advance(time.Second)
+	if n := h.m.deadLetters.inFlight; n != 0 {
+		h.Errorf("%d attempts are in flight", n)
+	}
+}
+
+func named(topic string) metadata.Record {
+	return &metadata.ConfigureGroup{Group: "g", Name: metadata.DeadLetterTopicConfig, Value: topic}
+}
+
+// addQueue returns the records that create a dead-letter queue.
+func addQueue(name string, configs ...metadata.Config) []metadata.Record {
+	id := metadata.TopicID{3}
+	configs = append([]metadata.Config{{Name: queueEnableConfig, Value: "true"}}, configs...)
+	return []metadata.Record{&metadata.AddTopic{ID: id, Name: name, Configs: configs}, ledBy(2, id, 0, 0)}
+}
+
+func TestFateOfARejectedRecord(t *testing.T) {
+	otherID := metadata.TopicID{4}
 	sourceIsQueue := []metadata.Record{
 		&metadata.SetTrash{Topic: topicID, Name: "dlq.g"}, &metadata.ConfigureTopic{Topic: topicID, Name: queueEnableConfig, Value: "true"},
 	}
@@ -27,22 +51,16 @@ func TestFateOfARejectedRecord(t *testing.T) {
 		{name: "the source is the named topic", records: append(sourceIsQueue, named("dlq.g")), letters: 1},
 		{name: "the named topic is missing", records: []metadata.Record{named("dlq.t")}, pending: 1, creates: true},
 		{name: "its name lacks the prefix", records: []metadata.Record{named("orders")}, pending: 1},
-		{name: "an earlier topic is in the trash", letters: 1, records: []metadata.Record{
-			&metadata.AddTopic{ID: oldQueueID, Name: "dlq.g"}, ledBy(2, oldQueueID, 0, 0),
-			&metadata.SetTrash{Topic: oldQueueID, Name: "dlq.g", Trash: metadata.Trash{Deletion: 1}},
-			&metadata.AddTopic{ID: queueID, Name: "dlq.g", Configs: enabled}, ledBy(2, queueID, 0, 0),
-		}},
+		{name: "it exists but lacks the prefix", records: append(addQueue("orders"), named("orders")), pending: 1},
+		{name: "the topic is no queue", pending: 1, records: []metadata.Record{&metadata.AddTopic{ID: otherID, Name: "dlq.g"}, ledBy(2, otherID, 0, 0)}},
+		{name: "an earlier topic is in the trash", letters: 1, records: append([]metadata.Record{
+			&metadata.AddTopic{ID: otherID, Name: "dlq.g"}, ledBy(2, otherID, 0, 0),
+			&metadata.SetTrash{Topic: otherID, Name: "dlq.g", Trash: metadata.Trash{Deletion: 1}},
+		}, addQueue("dlq.g")...)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newTestHost(t, 1, 1)
-			h.apply(&metadata.SetFeatureLevel{Level: metadata.LevelSafeDefaults},
-				&metadata.ConfigureBroker{Node: metadata.EveryBroker, Name: "errors.deadletterqueue.auto.create.topics.enable", Value: "true"})
-			for _, r := range c.records {
-				h.apply(r)
-			}
-			h.fetch("a", 10)
-			h.want(h.ack("a", 0, 0, 0, ackReject))
-			h.advance(time.Second)
+			h.rejectRecords(1, c.records...)
 			s := h.m.Sample(h.now)
 			if got := s.Partitions[0].PendingDeadLetters; got != c.pending {
 				t.Errorf("%d dead letters are pending, want %d", got, c.pending)
@@ -50,8 +68,68 @@ func TestFateOfARejectedRecord(t *testing.T) {
 			if s.Stats.DeadLetters != c.letters {
 				t.Errorf("%d dead letters are written, want %d", s.Stats.DeadLetters, c.letters)
 			}
-			if h.askedController != c.creates {
-				t.Errorf("the topic is requested: %t, want %t", h.askedController, c.creates)
+			if creates := len(h.requested) > 0; creates != c.creates {
+				t.Errorf("the topic is requested: %t, want %t", creates, c.creates)
+			}
+		})
+	}
+}
+
+func TestCreatedQueueKeepsDeadLettersAsLongAsTheirSource(t *testing.T) {
+	source := func(name, value string) metadata.Record {
+		return &metadata.ConfigureTopic{Topic: topicID, Name: name, Value: value}
+	}
+	for name, c := range map[string]struct {
+		record    metadata.Record
+		retention string // empty for the broker's default
+	}{
+		"shorter retention": {source("retention.ms", "1000"), ""},
+		"longer retention":  {source("retention.ms", "9000000000"), "9000000000"},
+		"no limit":          {source("retention.ms", "-1"), "-1"},
+		"compacted source":  {source("cleanup.policy", "compact"), "-1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newTestHost(t, 1, 1)
+			h.mayCreate = true
+			h.rejectRecords(1, c.record)
+			got, want := map[string]string{}, map[string]string{queueEnableConfig: "true", "cleanup.policy": "delete"}
+			if c.retention != "" {
+				want["retention.ms"] = c.retention
+			}
+			for _, config := range h.requested[0].Configs {
+				got[config.Name] = *config.Value
+			}
+			if !maps.Equal(got, want) {
+				t.Errorf("the queue has the settings %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestDeadLettersHaveTheHeadersThatAUserHasAskedFor(t *testing.T) {
+	queue := addQueue("dlq.g", metadata.Config{Name: "max.message.bytes", Value: "1000"}) // too few for one batch of all letters
+	copies := &metadata.ConfigureGroup{Group: "g", Name: "errors.deadletterqueue.copy.record.enable", Value: "true"}
+	for name, c := range map[string]struct {
+		records     []metadata.Record
+		withHeaders int
+	}{
+		"default topic":             {nil, 0},
+		"default topic with copies": {[]metadata.Record{copies}, 1},
+		"named topic":               {[]metadata.Record{named("dlq.g")}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newTestHost(t, 1, 1)
+			h.rejectRecords(10, append(queue, c.records...)...)
+			letters, withHeaders := 0, 0
+			for _, b := range h.produced {
+				letters += int(b.Count())
+				withHeaders += bytes.Count(b, []byte(sourceHeader))
+			}
+			if letters != 10 {
+				t.Errorf("%d dead letters are written, want 10", letters)
+			}
+			if withHeaders != c.withHeaders {
+				t.Errorf("%d dead letters have their record's header, want %d", withHeaders, c.withHeaders)
 			}
 		})
 	}

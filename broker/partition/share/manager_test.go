@@ -25,6 +25,8 @@ import (
 
 var topicID, stateTopicID = metadata.TopicID{1}, metadata.TopicID{2}
 
+const sourceHeader = "source-header" // the first record of each batch has it
+
 // testHost runs the manager of node 1. Every partition of its topic has the same log, of batches of ten records.
 type testHost struct {
 	testing.TB
@@ -44,7 +46,9 @@ type testHost struct {
 	jobs       int
 	calls      int
 
-	askedController bool
+	mayCreate bool                            // the controller responds to CreateTopics, but changes no metadata
+	requested []kmsg.CreateTopicsRequestTopic // from the controller
+	produced  []record.Batch
 }
 
 func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
@@ -52,7 +56,8 @@ func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
 	write := storage.Write{Log: storage.LogID{Topic: topicID}, SegmentBytes: 1 << 30, AppendTime: record.NoTimestamp}
 	for i := range batches {
 		builder := record.NewBuilder()
-		for range 10 {
+		builder.Append(1, nil, []byte("value"), record.Header{Key: sourceHeader})
+		for range 9 {
 			builder.Append(1, nil, []byte("value"))
 		}
 		b := builder.Build(record.Options{})
@@ -107,8 +112,7 @@ func (h *testHost) flush() {
 		}
 		for _, call := range out.Calls {
 			if call.To == Controller {
-				h.askedController = true
-				h.m.HandleResponse(call.Seq, nil, wire.ErrPeerGone, h.at())
+				h.createTopics(call)
 			} else if h.holdWrites && call.Request.Body.Key() == kmsg.WriteShareGroupState.Int16() {
 				h.writes = append(h.writes, call)
 			} else {
@@ -118,8 +122,20 @@ func (h *testHost) flush() {
 	}
 }
 
+func (h *testHost) createTopics(call Call) {
+	h.requested = append(h.requested, call.Request.Body.(*kmsg.CreateTopicsRequest).Topics...)
+	if h.mayCreate {
+		h.respond(call, nil)
+	} else {
+		h.m.HandleResponse(call.Seq, nil, wire.ErrPeerGone, h.at())
+	}
+}
+
 // respond answers a read with an empty state at offset 0, and a write with success, or either with err.
 func (h *testHost) respond(call Call, err error) {
+	for _, entry := range call.Request.Produce {
+		h.produced = append(h.produced, entry.Batch)
+	}
 	h.m.HandleResponse(call.Seq, wire.ErrorResponse(call.Request.Body, err), nil, h.at())
 }
 
@@ -222,6 +238,17 @@ func TestAcknowledgementsWaitForAWriteThatCoversThem(t *testing.T) {
 	h.completeWrite(1, nil)
 	for _, seq := range []uint64{first, second, repeated} {
 		h.want(seq)
+	}
+}
+
+func TestOnlyReadUncommittedPassesAnOpenTransaction(t *testing.T) {
+	for level, want := range map[string]string{"read_committed": "0:0-9", "read_uncommitted": "0:0-19"} {
+		h := newTestHost(t, 1, 2)
+		h.m.cfg.LeaderLog = func(storage.LogID, record.LeaderEpoch) (partition.LeaderLog, error) {
+			return partition.LeaderLog{HighWatermark: 20, LastStable: 10, View: h.view}, nil
+		}
+		h.apply(&metadata.ConfigureGroup{Group: "g", Name: "share.isolation.level", Value: level})
+		h.want(h.fetch("a", 20), want)
 	}
 }
 
