@@ -128,6 +128,39 @@ func TestPackingChangesNoAnswer(t *testing.T) {
 	})
 }
 
+// A time from before the step would make the producer expire too early or too late after a restart.
+func TestStepOfTheClockReachesPackedProducers(t *testing.T) {
+	for _, step := range []record.Timestamp{2 * maxClockStepMillis, -2 * maxClockStepMillis} {
+		s := idleProducers(1)
+		want := s.producers.lastWrite(s.producers.get(0)) + step
+		s.Add(Batch{ID: 1, Base: 1, Next: 2}, second)
+		s.StampLastWrites(second, 1e6+step)
+		restored, err := RestoreParts(s.Snapshot(), nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := restored.producers.get(0).restoredWrite; got != want {
+			t.Errorf("after a step of %d ms the last write is at %d, want %d", step, got, want)
+		}
+	}
+}
+
+func TestPackedProducerKeepsAMarkerThatPrecedesItsBatches(t *testing.T) {
+	var s State
+	s.Add(Batch{Epoch: 3, Next: 1, Transactional: true, IsMarker: true}, 0)
+	s.Add(Batch{Epoch: 3, Base: 1, Next: 2}, 0)
+	s.SetHighWatermark(2)
+	s.StampLastWrites(second, 1e6)
+	packAll(&s, second, math.MaxInt)
+	if !s.IsPacked() {
+		t.Fatal("the producer is not packed")
+	}
+	restored, err := RestoreParts(s.SnapshotBelow(1), nil, 0)
+	if got := restored.Status(0).Epoch; err != nil || got != 3 {
+		t.Errorf("the snapshot at the log start has the epoch %d, want 3: %v", got, err)
+	}
+}
+
 func TestSnapshotIsValidWithoutItsSharedParts(t *testing.T) {
 	s := idleProducers(200)
 	s.Add(Batch{ID: 100, First: 1, Last: 1, Base: 200, Next: 201}, second)
