@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,12 +10,14 @@ import (
 	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/broker/wire"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/job"
 	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // consume sends a consumer's Fetch of one partition.
 func (s *single) consume(offset int64, req kmsg.FetchRequest) {
-	req.Version, req.ReplicaID, req.MaxBytes = 12, -1, 1<<20
+	req.Version, req.ReplicaID, req.MaxBytes = cmp.Or(req.Version, 12), -1, 1<<20
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{
 		{FetchOffset: offset, PartitionMaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1},
 	}}}
@@ -97,5 +100,54 @@ func TestRevokedPermissionEndsAFetchOfAnIdlePartition(t *testing.T) {
 			s.table.Fetch(wire.Caller{}, &wire.Request{Body: unchanged, Peer: wire.NoPeer}, s.at, &s.out)
 		}
 		s.expectFetched(wire.ErrTopicAuthorization)
+	}
+}
+
+func TestThrottledFollowerOfOnePartitionGetsNoError(t *testing.T) {
+	s := newAmongPeers(t)
+	s.topic.Config.LeaderThrottledReplicas = "*"
+	s.commitAlone("t", 1, 2)
+	s.table.throttles.leader.SetRate(0, s.at.Now)
+	s.table.throttles.leader.Charge(1)
+
+	req := &kmsg.FetchRequest{Version: 17, SessionEpoch: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{
+		{TopicID: clusterTopic.ID, Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20, LastFetchedEpoch: -1}}},
+	}}
+	req.ReplicaState.Epoch = 2
+	s.table.Fetch(wire.Caller{}, &wire.Request{Body: req, Peer: 2}, s.at, &s.out)
+	s.expectFetched(nil)
+	if n := s.fetchedBytes(); n > 0 {
+		t.Errorf("the throttled follower gets %d bytes", n)
+	}
+}
+
+func (s *single) fetchedBytes() int64 {
+	return s.out.Replies[0].Response.Body.(*wire.FetchResponse).Topics[0].Partitions[0].Records.Len
+}
+
+func TestOldestClientsAreNotSentTheFinalGapOfAMirror(t *testing.T) {
+	for _, c := range []struct {
+		version   int16
+		isMirror  bool
+		wantBytes int64
+	}{{finalGapVersion - 1, true, 0}, {finalGapVersion, true, record.HeaderSize}, {finalGapVersion - 1, false, record.HeaderSize}} {
+		s := newUnassigned(t)
+		s.start()
+		s.must(job.Run(s.jobs, []job.Job{job.Append{Write: storage.Write{
+			Log: clusterLog, Batches: []record.Batch{record.Gap(0, 2, 0)}, Source: storage.Compaction{Reach: 2},
+			SegmentBytes: 1 << 20, AppendTime: record.NoTimestamp,
+		}}})[0].Err)
+		s.assign(s.start())
+		s.apply(&metadata.AddTopic{ID: clusterTopic.ID, Name: "t"})
+		if c.isMirror {
+			link := &metadata.Link{ID: 1, Name: "link", Epoch: 1, State: metadata.LinkActive}
+			s.apply(link, &metadata.Mirror{Topic: clusterTopic.ID, Link: link.ID, State: metadata.MirrorActive})
+		}
+		s.consume(0, kmsg.FetchRequest{Version: c.version, SessionEpoch: -1})
+		s.run()
+		s.expectFetched(nil)
+		if got := s.fetchedBytes(); got != c.wantBytes {
+			t.Errorf("%+v: the response has %d bytes", c, got)
+		}
 	}
 }

@@ -23,6 +23,20 @@ func TestIdlePartitionExpiresAndKeepsItsOffsets(t *testing.T) {
 	}
 }
 
+// In one segment, each new record would keep the older ones from expiring.
+func TestSegmentAgeLetsABusyPartitionExpire(t *testing.T) {
+	s := newUnassigned(t, "retention.ms=1000", "segment.ms=500")
+	s.topic.Config.SegmentBytes = 1 << 20
+	s.assign(s.start())
+	for range 2 {
+		s.produce("k", record.Options{})
+		s.wait(600)
+	}
+	if start := s.partition().View.Start(); start != 1 {
+		t.Errorf("the log starts at %d, want 1", start)
+	}
+}
+
 func TestFlushSettingsBoundUnsyncedRecords(t *testing.T) {
 	s := newSingle(t, "pawl.flush=os", "flush.messages=3", "flush.ms=500")
 	for i := 1; i <= 7; i++ {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/clock"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 )
 
@@ -32,5 +33,22 @@ func TestThrottledPartitionsFetchInTurns(t *testing.T) {
 		}
 		now = now.Add(turn)
 		ready = limit.release(now, false)
+	}
+}
+
+func TestFollowerLimitDelaysOnlyListedReplicasOutsideTheISR(t *testing.T) {
+	for _, c := range []struct {
+		listed  string
+		isr     nodes
+		delayed bool
+	}{{"*", nodes{2, 3}, true}, {"", nodes{2, 3}, false}, {"*", nodes{1, 2, 3}, false}} {
+		s := newAmongPeers(t)
+		s.topic.Config.FollowerThrottledReplicas = c.listed
+		s.place("t", metadata.Partition{Leader: 2, ISR: c.isr})
+		s.table.throttles.follower.SetRate(0, s.at.Now)
+		s.table.throttles.follower.Charge(1)
+		if got := s.table.throttles.delaysFetch(s.partition(), s.at.Now); got != c.delayed {
+			t.Errorf("%+v: the fetch is delayed: %t", c, got)
+		}
 	}
 }
