@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -209,7 +208,7 @@ func (r *mutationRun) load() error {
 	}
 	for _, p := range r.packages {
 		if !slices.Contains(pkgs, p) {
-			return fmt.Errorf("%w: --packages %s: want some of %s", errUsage, p, strings.Join(pkgs, ", "))
+			return fmt.Errorf("%w: --packages %s: want the folder of a package that both pawl and pawlsim import, such as broker/controller", errUsage, p)
 		}
 	}
 	r.tests = map[string]func() (*packageTests, error){}
