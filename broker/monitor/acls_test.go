@@ -1,7 +1,7 @@
 package monitor
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,7 +23,7 @@ func TestBrokerWithoutAnAuthorizerIsReportedOnceACLsExist(t *testing.T) {
 				got = append(got, p.Resource)
 			}
 		}
-		if !slices.Equal(got, want) {
+		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %v are unprotected, want %v", when, got, want)
 		}
 	}
