@@ -33,7 +33,7 @@ define test.short
 endef
 
 ## SUITE=slow: unit for the packages in which short does less, without lab
-test.slow = @$(call unit-tests,-skip ^TestLabExperiment,-e $(SLOW_TESTS))
+test.slow = @$(call unit-tests,-skip '^Test(LabExperiment|CheckChange)',-e $(SLOW_TESTS))
 
 # Go's test cache does not notice changes to a binary that a test builds, hence -count=1. The longest packages start first.
 ## SUITE=processes: the nested module of system tests, and the other Go tests that start brokers as processes, except those of make maelstrom
@@ -49,7 +49,7 @@ define test.smoke
 @$(call again,$(SYSTEM_TEST) ./systemtest/links)
 endef
 
-## SUITE=lab: the exercises of docs/simulation/lab.md
+## SUITE=lab: the exercises of docs/simulation/lab.md and a test of make check-change, which compile edited copies of pawl
 test.lab = @$(call again,$(GOTEST) -count=1 -timeout 30m ./sim/lab)
 
 ## SUITE=coverage: each package's statement coverage by its own short tests, in bin/coverage.html (PACKAGES=./...)

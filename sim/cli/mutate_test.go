@@ -15,7 +15,7 @@ import (
 	"github.com/pawlbroker/pawl/sim/mutants/mutantswitch"
 )
 
-func TestAHuntGoesOnWhereTheLastWasCutShort(t *testing.T) {
+func TestInterruptedRunResumesFromItsCache(t *testing.T) {
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "binary")
 	if err := os.WriteFile(binary, []byte("code"), 0o644); err != nil {
