@@ -1,4 +1,4 @@
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 ARG DEBIAN_IMAGE=debian:stable-slim
 
 FROM --platform=$BUILDPLATFORM $GO_IMAGE AS build

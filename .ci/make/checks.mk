@@ -30,7 +30,7 @@ define check.platforms
 @$(call again,GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/pawl/... ./cmd/pawlsim ./broker/server/config/... ./workloads/chaos/...)
 endef
 
-## SUITE=console: ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 20 and npm)
+## SUITE=console: ESLint and type checks of the JavaScript of the console and the simulator's reports (needs Node.js 26 and npm)
 define check.console
 @$(call again,cd broker/server/admin/internal/console && npm ci --ignore-scripts --no-audit --no-fund && npm run --silent lint)
 @$(call again,cd sim/internal/report && PATH="$(CURDIR)/broker/server/admin/internal/console/node_modules/.bin:$$PATH" && eslint -c test/eslint.config.mjs labels.js overview.js test && tsc -p test)

@@ -35,7 +35,7 @@ define interop.azure
 @$(call again,.ci/with-azure $(AZURITE) $(SYSTEM_TEST) -count=1 -tags azure -run Azure ./systemtest/tiering)
 endef
 
-test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.10, sqlite3, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript avro sqlite outbox")
+test-chaos: build ## lint and run the examples of pawl chaos and pawl dev --control from a copy outside the checkout (needs Python 3.15, sqlite3, a JDK, Maven and npm; EXAMPLES="lint pytest junit python java javascript avro sqlite outbox")
 	@copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -R workloads/examples/{pom.xml,chaos} "$$copy" && \
 		PATH="$(CURDIR)/bin:$$PATH" $(MAKE) -C "$$copy/chaos" PLUGIN="$(CURDIR)/workloads/pytest-pawl" $(EXAMPLES)
 

@@ -9,9 +9,8 @@ PODMAN_PACKAGES = podman runc netavark aardvark-dns iptables iproute2 catatonit 
 tools/podman:
 	@$(call apt-install,$(PODMAN_PACKAGES))
 
-# Later versions need a newer Node.js than Debian has.
 bin/azurite/node_modules/.bin/azurite-blob:
-	npm install --prefix bin/azurite --ignore-scripts --no-audit --no-fund --loglevel error azurite@3.35.0
+	npm install --prefix bin/azurite --ignore-scripts --no-audit --no-fund --loglevel error azurite@3.38.0
 
 bin/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "install micromamba, or name SeaweedFS's program with WEED=/path/to/weed" >&2; exit 1; }
@@ -62,7 +61,7 @@ bin/kafka: workloads/e2e/systemtest/interop/testdata/kafka/pom.xml
 bin/kafka-tests/jars: $(KAFKA_TESTS)/pom.xml
 bin/kafka bin/kafka-tests/jars bin/testcontainers-java:
 	rm -rf $@ $@.partial
-	mvn --batch-mode --quiet --file $< org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.partial
+	mvn --batch-mode --quiet --file $< org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies -DoutputDirectory=$(CURDIR)/$@.partial
 	mv $@.partial $@
 
 bin/kafka-tests/classes: $(wildcard $(KAFKA_TESTS)/*/*.java) bin/kafka-tests/jars
@@ -94,7 +93,7 @@ bin/testcontainers-go: $(wildcard $(CONTAINER_DATA)/go/*)
 
 bin/testcontainers-java: $(CONTAINER_DATA)/java/pom.xml | tools/java
 tools/java:
-	@command -v mvn >/dev/null && command -v javac >/dev/null || $(call apt-install,maven default-jdk-headless)
+	@command -v mvn >/dev/null && command -v javac >/dev/null || $(call apt-install,maven openjdk-25-jdk-headless)
 
 # The suite and the mirror for debootstrap, by default those of this machine's apt.
 DEBIAN_SOURCE ?= $(shell apt-get indextargets --format '$$(RELEASE) $$(REPO_URI)' 'Label: Debian' | sed -n 1p)

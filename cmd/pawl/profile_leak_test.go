@@ -20,8 +20,8 @@ func TestEnvironmentsLoginDoesNotReachAProfile(t *testing.T) {
 	u.expect(0, "profile create open --brokers open:1")
 	u = u.with("PAWL_PROFILE", "test")
 	for line, want := range map[string]string{
-		"topic list":                                 "test@test:1",
-		"topic list --profile open":                  "ANONYMOUS@open:1",
+		"topic list":                "test@test:1",
+		"topic list --profile open": "ANONYMOUS@open:1",
 		"topic list --profile test --brokers test:2": "test@test:2",
 		"topic list --command-config prod":           "prod@test:1",
 		"topic list --brokers prod:1":                "prod@prod:1",

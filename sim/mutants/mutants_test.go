@@ -38,7 +38,7 @@ func main() {
 
 func module(t *testing.T) string {
 	root := t.TempDir()
-	for name, text := range map[string]string{"go.mod": "module x\n\ngo 1.26\n", "main.go": program} {
+	for name, text := range map[string]string{"go.mod": "module x\n\ngo 1.27\n", "main.go": program} {
 		if err := os.WriteFile(filepath.Join(root, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}

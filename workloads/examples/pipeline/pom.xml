@@ -9,7 +9,7 @@
   <properties>
     <!-- Iceberg's sink does not run in a 4.4 worker. -->
     <kafka.version>4.3.2</kafka.version>
-    <hadoop.version>3.4.3</hadoop.version>
+    <hadoop.version>3.5.0</hadoop.version>
     <iceberg.version>1.12.0</iceberg.version>
   </properties>
   <dependencies>
@@ -31,7 +31,7 @@
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-postgres</artifactId>
-      <version>3.7.1.Final</version>
+      <version>3.8.0.Final</version>
     </dependency>
     <dependency>
       <groupId>org.apache.iceberg</groupId>

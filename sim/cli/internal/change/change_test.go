@@ -60,7 +60,7 @@ func enterRepository(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("GOWORK", "off")
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
-	write(t, "go.mod", "module "+strings.TrimSuffix(module, "/")+"\ngo 1.26\n")
+	write(t, "go.mod", "module "+strings.TrimSuffix(module, "/")+"\ngo 1.27\n")
 	write(t, "sim/mutants/mutantswitch/mutantswitch.go", string(mutantswitch))
 	write(t, "cmd/pawlsim/main.go", simulator)
 	write(t, "cmd/pawl/main.go", `package main; import "`+module+`core"; func main() { core.F(1) }`)

@@ -1,6 +1,6 @@
 module github.com/pawlbroker/pawl/workloads/e2e/bench/plot
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/pawlbroker/pawl/workloads/e2e v0.0.0

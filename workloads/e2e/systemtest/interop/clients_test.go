@@ -32,7 +32,7 @@ func build(t *testing.T, module string) (program string) {
 
 const kafkaJS = "kafkajs@2.2.4"
 
-var kafkaPythonVersions = []string{"2.0.2", "3.0.13"}
+var kafkaPythonVersions = []string{"2.0.6", "3.0.13"}
 
 // installKafkaPython returns the environment in which Python finds that version.
 func installKafkaPython(t *testing.T, version string) (env []string) {
@@ -121,9 +121,8 @@ func TestKafkaPython(t *testing.T) {
 	}
 }
 
-// TestNodeClients: @platformatic/kafka 1.35 is the last that runs on Node.js 20.
 func TestNodeClients(t *testing.T) {
-	for script, module := range map[string]string{"kafkajs.mjs": kafkaJS, "platformatic.mjs": "@platformatic/kafka@1.35.0"} {
+	for script, module := range map[string]string{"kafkajs.mjs": kafkaJS, "platformatic.mjs": "@platformatic/kafka@2.20.0"} {
 		t.Run(module, func(t *testing.T) {
 			addr := serve(t)
 			env, program := installNodeModule(t, module), filepath.Join("testdata", script)

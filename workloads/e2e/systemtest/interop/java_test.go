@@ -20,7 +20,7 @@ func java(classPath string, args ...string) []string {
 
 func maven(t *testing.T, dir string, args ...string) {
 	t.Helper()
-	need(t, "javac", "the Java programs need a JDK, version 17 or later")
+	need(t, "javac", "the Java programs need a JDK, version 25 or later")
 	need(t, "mvn", "their libraries are fetched with Maven")
 	command{
 		dir: dir, env: []string{"JDK_JAVA_OPTIONS=" + strings.Join(quickJVM, " ")},
@@ -28,7 +28,7 @@ func maven(t *testing.T, dir string, args ...string) {
 	}.output(t)
 }
 
-const copyDependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+const copyDependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
 
 // fetchJars fetches the dependencies of a Maven project and returns their class path.
 func fetchJars(t *testing.T, project string) string {

@@ -132,7 +132,7 @@ func parseOrders(t *testing.T, lines string) map[string][]any {
 // the first starts as the registry's leader is killed.
 func TestSchemaSerializers(t *testing.T) {
 	need(t, "gcc", "confluent-kafka-go needs cgo")
-	pythonEnv := installPythonPackages(t, "confluent-kafka[avro,json,protobuf]==2.16.1")
+	pythonEnv := installPythonPackages(t, "confluent-kafka[avro,json,protobuf]==2.16.2")
 	goProgram := build(t, "serializers")
 	c := startRegistryCluster(t)
 	clients := []serializerClient{

@@ -39,7 +39,7 @@ func TestSerializerRoundTrips(t *testing.T) {
 	c.Start()
 	r := roundTrips{&registryCluster{Cluster: c, t: t, urls: []string{"http://" + registry}}, "http://" + proxy, map[string][]sample{}}
 	python := command{
-		env: installPythonPackages(t, "confluent-kafka[avro,protobuf]==2.16.1"), args: []string{"python3", "testdata/samples.py", r.urls[0]},
+		env: installPythonPackages(t, "confluent-kafka[avro,protobuf]==2.16.2"), args: []string{"python3", "testdata/samples.py", r.urls[0]},
 	}
 	javascript := command{
 		env: installNodeModule(t, "@confluentinc/schemaregistry@1.10.1"), args: []string{"node", "testdata/samples.mjs", r.urls[0]},

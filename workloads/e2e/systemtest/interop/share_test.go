@@ -22,7 +22,7 @@ func TestFranzOwnShareTests(t *testing.T) {
 
 // TestLibrdkafkaShareConsumer uses confluent-kafka-python, since confluent-kafka-go has no share consumer.
 func TestLibrdkafkaShareConsumer(t *testing.T) {
-	env := installPythonPackages(t, "confluent-kafka==2.15.0")
+	env := installPythonPackages(t, "confluent-kafka==2.16.2")
 	c := testcluster.New(t, binary, 3)
 	c.Start()
 	c.CreateTopic("jobs", 3)

@@ -94,7 +94,7 @@ func evaluate(pair [2]schema.Source, reasons map[string]int) outcome {
 func evaluateInJava(t *testing.T, pairs [][2]schema.Source) []outcome {
 	jars := t.TempDir()
 	run(t, nil, "mvn", "--batch-mode", "--quiet", "--file", "testdata/pom.xml",
-		"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory="+jars)
+		"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies", "-DoutputDirectory="+jars)
 	input, err := json.Marshal(pairs)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func run(t *testing.T, input []byte, program string, args ...string) []byte {
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &stderr
 	output, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v (this test needs Maven and a JDK, version 17 or later)\n%.4000s\n%.4000s", program, err, output, &stderr)
+		t.Fatalf("%s: %v (this test needs Maven and a JDK, version 25 or later)\n%.4000s\n%.4000s", program, err, output, &stderr)
 	}
 	return output
 }
