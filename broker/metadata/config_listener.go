@@ -5,7 +5,6 @@ package metadata
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 )
@@ -14,9 +13,6 @@ import (
 // first. It rejects one by adding this setting, with the reason as its value. Unlike a tagged field, a setting reaches
 // the controller in every version of the request.
 const ListenerErrorConfig = "pawl.listener.error"
-
-// maxListenerValueBytes is Kafka's limit on a dynamic value.
-const maxListenerValueBytes = math.MaxInt16
 
 // ListenerConfig returns the definition of a listener's dynamic setting, or nil for any other name.
 func ListenerConfig(name string) *ConfigDef {
@@ -61,8 +57,6 @@ func checkListenerChange(node NodeID, c Config) error {
 	case c.Name == ListenerErrorConfig:
 		return fmt.Errorf("%w: %.1000s", ErrInvalidRequest, c.Value)
 	case d == nil:
-	case len(c.Value) > maxListenerValueBytes:
-		return fmt.Errorf("%w: %s is longer than %d bytes", ErrInvalidConfig, c.Name, maxListenerValueBytes)
 	case node == EveryBroker && d.Type != IntConfig: // the connection limits are the only numbers
 		return fmt.Errorf("%w: %s cannot be set cluster-wide, only for one broker", ErrInvalidRequest, c.Name)
 	}

@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -266,5 +267,8 @@ func Message(err error) *string {
 		return nil
 	}
 	s := err.Error()
+	if len(s) > maxStringBytes { // it may quote a name of that length
+		s = strings.ToValidUTF8(s[:maxStringBytes], "")
+	}
 	return &s
 }

@@ -17,16 +17,19 @@ import (
 const MaxHelloFrame = 4 << 10
 
 // AppendRequest appends a length-prefixed request to frame. The request's version must be
-// set.
+// set. A request that is not Encodable adds nothing.
 func AppendRequest(frame []byte, correlation int32, clientID string, req kmsg.Request) []byte {
 	start := len(frame)
 	frame = append(frame, 0, 0, 0, 0) // the length, set below
-	frame = appendRequest(frame, correlation, clientID, req)
-	binary.BigEndian.PutUint32(frame[start:], uint32(len(frame)-start-PrefixSize))
-	return frame
+	encoded := appendRequest(frame, correlation, clientID, req)
+	if encoded == nil {
+		return frame[:start]
+	}
+	binary.BigEndian.PutUint32(encoded[start:], uint32(len(encoded)-start-PrefixSize))
+	return encoded
 }
 
-// appendRequest appends the header and the body.
+// appendRequest appends the header and the body. It returns nil unless the request is Encodable.
 func appendRequest(b []byte, correlation int32, clientID string, req kmsg.Request) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(req.Key()))
 	b = binary.BigEndian.AppendUint16(b, uint16(req.GetVersion()))
@@ -130,18 +133,18 @@ func (f *Frame) AppendForwarded(correlation int32, resp Response) error {
 	envelope := kmsg.NewPtrEnvelopeResponse()
 	envelope.ErrorCode = Code(resp.Err)
 	if resp.Err == nil {
-		body, ok := resp.Body.(kmsg.Response)
-		if !ok {
-			envelope.ErrorCode = kerr.UnknownServerError.Code // forwarded APIs always have a response, and never file regions
-		} else {
+		if body, ok := resp.Body.(kmsg.Response); ok { // forwarded APIs always have a response, and never file regions
 			envelope.ResponseData = appendResponse(nil, 0, body)
+		}
+		if envelope.ResponseData == nil {
+			envelope.ErrorCode = kerr.UnknownServerError.Code
 		}
 	}
 	SetTag(&envelope.UnknownTags, tagOffset, int64(resp.Offset))
 	return f.Append(correlation, envelope)
 }
 
-// appendResponse appends the header and the body.
+// appendResponse appends the header and the body. It returns nil if a string is too long.
 func appendResponse(b []byte, correlation int32, body kmsg.Response) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(correlation))
 	if hasFlexibleHeader(body) {

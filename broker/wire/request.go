@@ -46,6 +46,10 @@ func Decode(frame []byte, maxDecompressed int) (req Request, early *Response, er
 	if err := readRequest(&r, body, served, h.version, &req); err != nil {
 		return req, nil, err
 	}
+	// A Produce or SyncGroup can be too large to encode again, and none of their strings is stored.
+	if len(frame) > maxStringBytes && served.Key != kmsg.Produce && served.Key != kmsg.SyncGroup && !Encodable(body) {
+		return req, nil, fmt.Errorf("%w: %s version %d: %w", ErrMalformed, apiName(served.Key), h.version, errLongString)
+	}
 	if early := rejectEarly(body, served); early != nil {
 		return Request{Correlation: req.Correlation, Size: req.Size, Peer: NoPeer}, early, nil
 	}

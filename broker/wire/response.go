@@ -45,7 +45,7 @@ func (f *Frame) Size() int64 { return f.size }
 
 // Append appends a length-prefixed response with the given correlation id. body is a
 // kmsg.Response with its version set, or a *FetchResponse. It fails only for a response of
-// 2 GiB or more, and then leaves the frame unchanged.
+// 2 GiB or more or with a string beyond Kafka's limit, and then leaves the frame unchanged.
 func (f *Frame) Append(correlation int32, body Body) error {
 	start, holes := len(f.Bytes), len(f.Holes)
 	f.Bytes = append(f.Bytes, 0, 0, 0, 0) // the length, set below
@@ -60,7 +60,12 @@ func (f *Frame) Append(correlation int32, body Body) error {
 		if hasFlexibleHeader(b) {
 			f.Bytes = append(f.Bytes, 0) // no tags
 		}
-		f.Bytes = b.AppendTo(f.Bytes)
+		encoded := b.AppendTo(f.Bytes)
+		if encoded == nil {
+			f.Bytes = f.Bytes[:start]
+			return fmt.Errorf("%s response: %w", apiName(kmsg.Key(b.Key())), errLongString)
+		}
+		f.Bytes = encoded
 		if isTwoPhaseInit(b.Key(), b.GetVersion()) {
 			f.Bytes = withoutPreparedTxn(f.Bytes)
 		}

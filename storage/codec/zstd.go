@@ -72,7 +72,8 @@ func decompressZstd(dst, src []byte, maxBytes int) ([]byte, error) {
 func compressZstd(dst, src []byte, level int) []byte {
 	speed := zstd.SpeedDefault
 	if level != 0 {
-		speed = zstd.EncoderLevelFromZstd(level)
+		// A slower setting takes 5 to 40 times as long, and 30 MB for each encoder.
+		speed = min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
 	}
 	e, ok := zstdEncoders[speed].Get().(*zstd.Encoder)
 	if !ok {

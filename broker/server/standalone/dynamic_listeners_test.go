@@ -146,7 +146,6 @@ func TestDynamicStoresRejectBadInput(t *testing.T) {
 		{location, filepath.Join(n.stores, "link"), "escapes"},
 		{"ssl.ssl.keystore.key", "${file:" + outside + ":key}", "not resolved"},
 		{"ssl.ssl.keystore.key", "-----BEGIN ENCRYPTED PRIVATE KEY-----", "unencrypted"},
-		{"ssl.ssl.keystore.key", strings.Repeat("x", 40_000), "longer than"},
 		{"ssl.max.connections", "0", "at least 1"},
 		{"typo.max.connections", "1", "no listener"},
 		{"plaintext.ssl.keystore.type", "PEM", "does not use TLS"},

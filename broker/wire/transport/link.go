@@ -121,7 +121,7 @@ func (l *Link) PeerConnected(hello *wire.PeerHello) {
 	}
 }
 
-// Call queues a request and returns nil. If the link is down or full, it instead returns the failed
+// Call queues a request and returns nil. If the link is down or full, or the request cannot be encoded, it instead returns the failed
 // broker.PeerReply, which the host passes to the node. One-way requests never fail: they wait for a
 // connection and may be lost.
 func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (failed broker.Event) {
@@ -134,7 +134,8 @@ func (l *Link) Call(id broker.CallID, body kmsg.Request, now clock.Instant) (fai
 		tooManyCalls := len(l.calls) >= l.cfg.MaxOpen
 		// An empty queue takes a request of any size.
 		queueFull := l.queue.bytes > 0 && l.queue.bytes+r.size > l.cfg.MaxQueued
-		if !usable || tooManyCalls || queueFull {
+		// Only requests without bulk data carry arbitrary strings, such as a group id from the HTTP proxy.
+		if !usable || tooManyCalls || queueFull || r.size == baseBytes && !wire.Encodable(body) {
 			return broker.PeerReply{From: l.to.ID, Call: id, Err: wire.ErrNotSent}
 		}
 		l.calls = append(l.calls, pendingCall{r, id, l.callDeadline(body, now)})

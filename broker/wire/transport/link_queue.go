@@ -58,11 +58,13 @@ func (q *sendQueue) keepForReconnect() {
 	}
 }
 
+// baseBytes is the estimated size of a request without bulk data.
+const baseBytes = 256
+
 // estimateSize approximates the encoded size of a request in bytes, without encoding it: a fixed amount,
 // plus the payload or a rough size for each topic and partition.
 func estimateSize(req kmsg.Request) int {
 	const (
-		baseBytes              = 256
 		progressPartitionBytes = 32
 		fetchTopicBytes        = 32
 		fetchPartitionBytes    = 48

@@ -249,3 +249,12 @@ func TestPartialResponsesKeepTheOrderAndTheirCall(t *testing.T) {
 		t.Errorf("%d calls are open, want the second", l.InFlight())
 	}
 }
+
+func TestLinkRejectsRequestThatCannotBeEncoded(t *testing.T) {
+	l := connect(t, newLink(wire.LinkControl))
+	failed, _ := l.Call(1, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: string(make([]byte, 1<<15))}, 0).(broker.PeerReply)
+	wantErr(t, failed.Err, wire.ErrNotSent)
+	if sent := l.Take(nil); len(sent) > 0 {
+		t.Errorf("%d requests are sent", len(sent))
+	}
+}

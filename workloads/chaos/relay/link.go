@@ -189,9 +189,12 @@ type message interface {
 
 // replaceBody returns a copy of a frame with body in place of its last bodyBytes.
 func replaceBody(frame []byte, bodyBytes int, body message) []byte {
-	frame = body.AppendTo(slices.Clone(frame[:len(frame)-bodyBytes]))
-	binary.BigEndian.PutUint32(frame, uint32(len(frame)-prefixBytes))
-	return frame
+	replaced := body.AppendTo(slices.Clone(frame[:len(frame)-bodyBytes]))
+	if replaced == nil { // a string is too long for the protocol, so the receiver rejects the frame in any case
+		return frame
+	}
+	binary.BigEndian.PutUint32(replaced, uint32(len(replaced)-prefixBytes))
+	return replaced
 }
 
 // decode reads the tagged fields of a header and then body, which is nil for an unknown API. It leaves out

@@ -23,6 +23,7 @@ var bans = map[string]ban{
 		"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour", "ParseDuration"}},
 	"math/rand":     {"rand", "draw from the stream Env.Rand", nil},
 	"math/rand/v2":  {"rand", "draw from the stream Env.Rand", []string{"Rand", "Source", "New", "NewPCG", "PCG", "NewZipf", "Zipf"}},
+	"uuid":          {"rand", "draw an id from the stream Env.Rand", nil},
 	"crypto/rand":   {"rand", "draw from the stream Env.Rand", nil},
 	"hash/maphash":  {"rand", "its seed differs in every process; use hash/crc32, hash/fnv or a hash of our own", nil},
 	"sync":          {"sync", "one loop owns all state; nothing else may see it", nil},

@@ -39,14 +39,14 @@ func decodeGroupEpochValue(b []byte) (v groupEpochValue, err error) {
 
 // encodeMetadata returns a ConsumerGroupMemberMetadataValue.
 func (m *member) encodeMetadata() []byte {
-	b := kbin.AppendCompactNullableString(format.NewValue(), m.instance)
-	b = kbin.AppendCompactNullableString(b, m.rack)
-	b = kbin.AppendCompactString(b, m.clientID)
-	b = kbin.AppendCompactString(b, m.clientHost)
+	b := format.AppendNullableString(format.NewValue(), m.instance)
+	b = format.AppendNullableString(b, m.rack)
+	b = format.AppendString(b, m.clientID)
+	b = format.AppendString(b, m.clientHost)
 	b = format.AppendStrings(b, m.topicNames)
-	b = kbin.AppendCompactString(b, m.regex)
+	b = format.AppendString(b, m.regex)
 	b = kbin.AppendInt32(b, m.rebalanceTimeoutMillis)
-	b = kbin.AppendCompactNullableString(b, m.assignor)
+	b = format.AppendNullableString(b, m.assignor)
 	if m.classic == nil {
 		return format.EndStruct(b)
 	}
@@ -54,7 +54,7 @@ func (m *member) encodeMetadata() []byte {
 	field := []byte{1} // the nullable struct is present
 	field = kbin.AppendInt32(field, m.classic.sessionTimeoutMillis)
 	field = format.AppendStructs(field, m.classic.protocols, func(b []byte, p kmsg.JoinGroupRequestProtocol) []byte {
-		return kbin.AppendCompactBytes(kbin.AppendCompactString(b, p.Name), p.Metadata)
+		return kbin.AppendCompactBytes(format.AppendString(b, p.Name), p.Metadata)
 	})
 	field = format.EndStruct(field)
 	return format.EndStructWithTag0(b, field)

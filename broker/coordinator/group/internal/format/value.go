@@ -117,10 +117,21 @@ func readArray[T any](r *kbin.Reader, readElement func(*kbin.Reader) T) (list []
 	return list
 }
 
+// AppendString appends a compact string of any length. kbin would omit one of more than 32767 bytes, which
+// the stored groups of releases up to 0.10.0 may have.
+func AppendString(b []byte, s string) []byte { return kbin.AppendCompactBytes(b, []byte(s)) }
+
+func AppendNullableString(b []byte, s *string) []byte {
+	if s == nil {
+		return append(b, 0)
+	}
+	return AppendString(b, *s)
+}
+
 func AppendShorts(b []byte, list []int16) []byte { return appendArray(b, list, kbin.AppendInt16) }
 func AppendInts(b []byte, list []int32) []byte   { return appendArray(b, list, kbin.AppendInt32) }
 func AppendStrings(b []byte, list []string) []byte {
-	return appendArray(b, list, kbin.AppendCompactString)
+	return appendArray(b, list, AppendString)
 }
 
 func ReadShorts(r *kbin.Reader) []int16   { return readArray(r, (*kbin.Reader).Int16) }

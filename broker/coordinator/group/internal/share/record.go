@@ -29,9 +29,9 @@ func decodeEpoch(b []byte) (e *epochValue, err error) {
 }
 
 func (m *member) encode() []byte {
-	b := kbin.AppendCompactNullableString(format.NewValue(), m.rack)
-	b = kbin.AppendCompactString(b, m.clientID)
-	b = kbin.AppendCompactString(b, m.clientHost)
+	b := format.AppendNullableString(format.NewValue(), m.rack)
+	b = format.AppendString(b, m.clientID)
+	b = format.AppendString(b, m.clientHost)
 	return format.EndStruct(format.AppendStrings(b, m.topicNames))
 }
 
@@ -92,7 +92,7 @@ func (ts topicStates) encode() []byte {
 		b = kbin.AppendCompactArrayLen(b, len(ids))
 		for _, id := range ids {
 			b = kbin.AppendUuid(b, id)
-			b = kbin.AppendCompactString(b, ts[id].name)
+			b = format.AppendString(b, ts[id].name)
 			switch list {
 			case initializingTopics:
 				b = format.AppendInts(b, ts[id].initializing)

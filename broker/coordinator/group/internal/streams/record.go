@@ -15,7 +15,7 @@ import (
 )
 
 func appendKeyValue(b []byte, kv keyValue) []byte {
-	return kbin.AppendCompactString(kbin.AppendCompactString(b, kv.key), kv.value)
+	return format.AppendString(format.AppendString(b, kv.key), kv.value)
 }
 
 func readKeyValue(r *kbin.Reader) keyValue { return keyValue{r.CompactString(), r.CompactString()} }
@@ -60,18 +60,18 @@ func decodeEpoch(b []byte) (groupEpoch, error) {
 
 // encodeMetadata returns a StreamsGroupMemberMetadataValue.
 func (m *memberMetadata) encodeMetadata() []byte {
-	b := kbin.AppendCompactNullableString(format.NewValue(), m.instance)
-	b = kbin.AppendCompactNullableString(b, m.rack)
-	b = kbin.AppendCompactString(b, m.clientID)
-	b = kbin.AppendCompactString(b, m.clientHost)
+	b := format.AppendNullableString(format.NewValue(), m.instance)
+	b = format.AppendNullableString(b, m.rack)
+	b = format.AppendString(b, m.clientID)
+	b = format.AppendString(b, m.clientHost)
 	b = kbin.AppendInt32(b, m.rebalanceTimeoutMillis)
 	b = kbin.AppendInt32(b, m.topologyEpoch)
-	b = kbin.AppendCompactString(b, m.process)
+	b = format.AppendString(b, m.process)
 	// A nullable struct begins with -1 for null, and otherwise with 1.
 	if m.endpoint == nil {
 		b = kbin.AppendInt8(b, -1)
 	} else {
-		b = kbin.AppendCompactString(kbin.AppendInt8(b, 1), m.endpoint.Host)
+		b = format.AppendString(kbin.AppendInt8(b, 1), m.endpoint.Host)
 		b = format.EndStruct(kbin.AppendUint16(b, m.endpoint.Port))
 	}
 	return format.EndStruct(format.AppendStructs(b, m.tags, appendKeyValue))
@@ -102,7 +102,7 @@ func appendTasks(b []byte, set task.Set, withEpochs bool) []byte {
 		list := set.List(role)
 		b = kbin.AppendCompactArrayLen(b, len(list))
 		for _, ids := range list {
-			b = format.AppendInts(kbin.AppendCompactString(b, ids.SubtopologyID), ids.Partitions)
+			b = format.AppendInts(format.AppendString(b, ids.SubtopologyID), ids.Partitions)
 			if !withEpochs || role != task.Active {
 				b = format.EndStruct(b)
 				continue
@@ -201,7 +201,7 @@ func decodeTopology(b []byte) (*topology.Topology, error) {
 }
 
 func appendSubtopology(b []byte, sub topology.Subtopology) []byte {
-	b = kbin.AppendCompactString(b, sub.SubtopologyID)
+	b = format.AppendString(b, sub.SubtopologyID)
 	b = format.AppendStrings(b, sub.SourceTopics)
 	b = format.AppendStrings(b, sub.SourceTopicRegex)
 	b = format.AppendStructs(b, sub.StateChangelogTopics, appendTopicInfo)
@@ -233,7 +233,7 @@ func readCopartitionGroup(r *kbin.Reader) topology.CopartitionGroup {
 }
 
 func appendTopicInfo(b []byte, topic kmsg.TopicInfo) []byte {
-	b = kbin.AppendCompactString(b, topic.Topic)
+	b = format.AppendString(b, topic.Topic)
 	b = kbin.AppendInt32(b, topic.NumPartitions)
 	b = kbin.AppendInt16(b, topic.ReplicationFactor)
 	return format.AppendStructs(b, topic.Configs, func(b []byte, c kmsg.TopicInfoConfig) []byte {
