@@ -37,3 +37,17 @@ func TestRestartedReplicaIsElectedOnItsOwnReportOnlyIfNoOtherIsAwaited(t *testin
 		}
 	}
 }
+
+// Node 2 is in the ISR but is shutting down. It joins the ELR once it is fenced, and its log must then be compared.
+func TestRestartedReplicaIsNotTrustedWhileTheISRHasAMember(t *testing.T) {
+	id, one := metadata.TopicID{1}, []metadata.NodeID{1}
+	for want, isr := range [][]metadata.NodeID{{2}, nil} {
+		image := applied(someBrokers(t, 2), &metadata.AddTopic{ID: id, Name: "t"},
+			&metadata.Partition{Topic: id, Replicas: []metadata.NodeID{1, 2}, ISR: isr, ELR: one, Restarted: one, Leader: metadata.NoNode})
+		var reports candidate.Reports
+		reports.Put(1, 1, []candidate.Log{{ID: storage.LogID{Topic: id}}})
+		if got := reports.ReadyElections(image, 1, 0); len(got) != want {
+			t.Errorf("with the ISR %v: got %d elections, want %d", isr, len(got), want)
+		}
+	}
+}

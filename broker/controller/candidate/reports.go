@@ -95,6 +95,10 @@ func ReadyElections(rs *Reports, image metadata.Image, node metadata.NodeID, wai
 		if !ok || p.Leader != metadata.NoNode || r.index[log.ID] != i {
 			continue
 		}
+		// A member of the ISR that is shutting down has every committed record. It joins the ELR when it is fenced.
+		if len(p.ISR) > 0 && !p.Quorum.Active() {
+			continue
+		}
 		candidates := rs.reported(image, p, Nodes(p))
 		if includeComplete(p, candidates) {
 			elections = append(elections, rankCandidates(p, candidates))
