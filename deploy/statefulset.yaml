@@ -65,7 +65,7 @@ kind: StatefulSet
 metadata:
   name: pawl
   annotations:
-    pawl/rollout: "d86ce6ecf6a6156b3f7cd0227dcfea9bb6d9235ee76238671d339f60d89f9658"
+    pawl/rollout: "461a91c959bb1bf3e71d75c4c179f84d23f5e458d6a7f79a0d6121272432e623"
 spec:
   serviceName: pawl-nodes
   replicas: 3

@@ -68,6 +68,11 @@ process.roles:
 
 {{/* Settings that config may override. */}}
 {{- define "pawl.defaultSettings" -}}
+{{- if regexMatch `:v?0\.([1-9]|10)\.0(@|$)` .Values.image }}
+{{- /* These releases would otherwise keep one copy of each record. */}}
+default.replication.factor: "{{ min 3 .Values.voters }}"
+min.insync.replicas: "{{ min 2 .Values.voters }}"
+{{- end }}
 {{- if include "pawl.httpPorts" . | fromYaml }}
 {{- $name := include "pawl.name" . }}
 pawl.http.allowed.hosts: {{ $name }}{{ range list "" ".svc" ".svc.cluster.local" }},{{ $name }}.$(NAMESPACE){{ . }}{{ end }}
