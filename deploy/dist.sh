@@ -54,7 +54,7 @@ for platform; do
 	export GOOS=${platform%/*} GOARCH=${platform#*/}
 	name=pawl_${VERSION}_${GOOS}_$GOARCH
 	stage=$work/$name
-	"$go" build -trimpath -ldflags "-s -w -X github.com/pawlbroker/pawl/cmd/pawl/cli.packagedVersion=v$VERSION" -o "$stage/" "${programs[@]}"
+	"$go" build -trimpath -ldflags "-s -w -X github.com/pawlbroker/pawl/cmd/pawl/internal/cli.packagedVersion=v$VERSION" -o "$stage/" "${programs[@]}"
 	cp -R "$work/manual/." deploy "$work/completions" "$stage"
 	licenses >"$stage/THIRD_PARTY_LICENSES"
 	if [ "$GOOS" = windows ]; then

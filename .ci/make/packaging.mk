@@ -31,14 +31,14 @@ test-helm.all = -run ^TestChart
 test-helm.manifest = -run ^TestChartGeneratesManifest -rewrite
 
 HELM3 ?= bin/helm3/bin/helm
-RELEASED_PAWL ?= bin/pawl-0.8.0
+RELEASED_PAWLS = bin/pawl-0.8.0 bin/pawl-0.10.0
 IN_KUBERNETES = PAWL=$(abspath $(or $(PAWL),bin/pawl)) KUBE_BIN=$(abspath $(KUBE_BIN)) CONTAINERD_ROOT=$(CURDIR)/bin/containerd $(CURDIR)/.ci/with-kubernetes
 
 tools/kubernetes: tools/podman $(if $(PAWL),,bin/pawl) $(KUBE_BIN)/kubelet bin/containerd
 	@$(call apt-install,busybox-static python3)
 
-test-kubernetes: tools/kubernetes $(HELM) $(HELM3) bin/helmlibrary $(RELEASED_PAWL) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
-	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env RELEASED_PAWL=$(abspath $(RELEASED_PAWL)) $(IN_KUBERNETES)" -run ^TestKubernetes \
+test-kubernetes: tools/kubernetes $(HELM) $(HELM3) bin/helmlibrary $(RELEASED_PAWLS) bin/prometheus-types ## run the chart in a private Kubernetes; needs Debian, root, cgroup v1, the git history, and micromamba or KUBE_BIN (PAWL=binary; KUBERNETES holds test flags)
+	$(HELM_TEST) -v -timeout 90m -parallel 3 -exec "env 'RELEASED_PAWLS=$(abspath $(RELEASED_PAWLS))' $(IN_KUBERNETES)" -run ^TestKubernetes \
 		-helm3 $(abspath $(HELM3)) -helm-library $(CURDIR)/bin/helmlibrary $(KUBERNETES)
 
 kubernetes-shell: tools/kubernetes $(HELM) ## open a shell in such a Kubernetes, which ends with it (PAWL=binary; COMMAND replaces the shell)

@@ -22,7 +22,7 @@ func TestKubernetesBadInput(t *testing.T) {
 		`--set 'config.cluster\.id=MkU3OEVBNTcwNTJENDM2Qg'`:                                     "the cluster id differs",
 		`--set-json 'env=[{"name":"A","valueFrom":{"secretKeyRef":{"name":"s3","key":"id"}}}]'`: "Secret s3 or its key id is missing",
 		"-f keytab.yaml": "Secret pawl-keytab is missing",
-		"--set image=pawl:released,hooks.scale=true": "unknown command",
+		"--set image=pawl:release-0.8.0,hooks.scale=true": "unknown command",
 		"--set voters=1": "set cluster.id",
 	} {
 		r.wantFailure(t, helmUpgrade+flags, cause)

@@ -49,7 +49,7 @@ func TestKubernetesService(t *testing.T) {
 
 func TestKubernetesUpgrade(t *testing.T) {
 	r := newRelease(t)
-	r.roll(t, "helm install pawl "+releasedChart(t, release080)+oneHost+"--set image=pawl:released")
+	r.roll(t, "helm install pawl "+releasedChart(t, release0100)+oneHost+"--set image=pawl:release-0.10.0")
 	verify := r.startLedger(t)
 	r.roll(t, helmUpgrade+"--set image=pawl:local")
 	verify()
@@ -84,7 +84,7 @@ func TestKubernetesUpgrade(t *testing.T) {
 func TestKubernetesReleasedImage(t *testing.T) {
 	r := newRelease(t)
 	r.createSecrets(t)
-	r.roll(t, "helm install pawl "+releasedChart(t, release080)+quick+secured+"--set image=pawl:released,replicas=1,voters=1")
+	r.roll(t, "helm install pawl "+releasedChart(t, release080)+quick+secured+"--set image=pawl:release-0.8.0,replicas=1,voters=1")
 	r.roll(t, helmUpgrade)
 	r.roll(t, "helm rollback pawl")
 }
