@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/partition/tier/remotetopic"
@@ -110,9 +109,6 @@ func (p *remotePlan) canAdd(t *remotetopic.Topic) bool {
 // advise returns the command that recovers a catalog's topic, here or in another cluster.
 func (p *remotePlan) advise(t *remotetopic.Topic, catalog foreignClaim, here bool) string {
 	where, from := "to recover it", p.From
-	if strings.ContainsAny(from, " ?&;$'()*") {
-		from = "'" + strings.ReplaceAll(from, "'", `'\''`) + "'"
-	}
 	if !here {
 		where += " in another cluster"
 		if p.InPlace { // the prefix of a running cluster is rejected
