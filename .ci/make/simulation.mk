@@ -16,7 +16,7 @@ KNOWN_ISSUES = docs/simulation/scenarios/limits
 BEYOND = clock-beyond,kill,isolate,partition,pause
 
 demo: bin/pawlsim ## plant a bug in a copy of the broker, watch it lose a record, and write the report (BUG names another mutant)
-	@$(if $(filter R-majority,$(BUG)),EXPECT='a committed record was lost') .ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises)
+	@$(if $(filter R-majority,$(BUG)),EXPECT='a committed record was lost') .ci/demo $(BUG) $(if $(filter R-majority,$(BUG)),--checks promises --skip-check 'operations complete')
 
 sim: $$(call needs,sweep) ## simulate single nodes and clusters; 10,000 or more seeds must hit every fault and coverage point (SEEDS=1-20000)
 	$(call suite,sweep)

@@ -32,7 +32,7 @@ func build(t *testing.T, module string) (program string) {
 
 const kafkaJS = "kafkajs@2.2.4"
 
-var kafkaPythonVersions = []string{"2.0.6", "3.0.13"}
+var kafkaPythonVersions = []string{"2.0.3", "3.0.13"}
 
 // installKafkaPython returns the environment in which Python finds that version.
 func installKafkaPython(t *testing.T, version string) (env []string) {

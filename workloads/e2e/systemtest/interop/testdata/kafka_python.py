@@ -1,6 +1,6 @@
 """Shows what kafka-python can do with a broker: kafka_python.py ADDRESS PREFIX.
 
-See package interop for what it prints. It runs with kafka-python 2.0.6 as well
+See package interop for what it prints. It runs with kafka-python 2.0.3 as well
 as with those that came after it.
 """
 import sys
