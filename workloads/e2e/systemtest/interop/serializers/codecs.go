@@ -28,10 +28,11 @@ const schemaDir = "testdata/schemas/"
 func register(registry schemaregistry.Client, topic, format, extension, name string) int {
 	info := schemaregistry.SchemaInfo{SchemaType: format, Schema: string(must(os.ReadFile(schemaDir + "customer" + extension)))}
 	subject := topic + "-customer"
-	must(registry.Register(subject, info, false))
-	info.References = []schemaregistry.Reference{{Name: name, Subject: subject, Version: must(registry.GetVersion(subject, info, false))}}
+	retried(func() (int, error) { return registry.Register(subject, info, false) })
+	version := retried(func() (int, error) { return registry.GetVersion(subject, info, false) })
+	info.References = []schemaregistry.Reference{{Name: name, Subject: subject, Version: version}}
 	info.Schema = string(must(os.ReadFile(schemaDir + "order" + extension)))
-	return must(registry.Register(topic+"-value", info, false))
+	return retried(func() (int, error) { return registry.Register(topic+"-value", info, false) })
 }
 
 type avroCodec struct{ registry schemaregistry.Client }

@@ -38,7 +38,8 @@ func main() {
 	mode, brokers, prefix := os.Args[1], os.Args[2], os.Args[4]
 	number := must(strconv.Atoi(os.Args[5]))
 	config := schemaregistry.NewConfig(os.Args[3])
-	config.MaxRetries = 10
+	// The client spends its retries on a dead registry before it tries the next one, in every request.
+	config.MaxRetries, config.RetriesWaitMs, config.RetriesMaxWaitMs = 1, 1, 1
 	registry := must(schemaregistry.NewClient(config))
 	codecs := map[string]codec{"avro": avroCodec{registry}, "protobuf": newProtobufCodec(registry), "json": jsonCodec{registry}}
 	for format, c := range codecs {
@@ -56,8 +57,11 @@ func write(brokers, topic string, c codec, firstID int32) {
 	producer := must(kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": brokers, "enable.idempotence": true}))
 	defer producer.Close()
 	for i, writeID := range []serde.SchemaIDSerializerFunc{serde.PrefixSchemaIDSerializer, serde.HeaderSchemaIDSerializer} {
-		headers, value, err := c.serialize(topic, order{firstID + int32(i), customer{"Zoë"}}, writeID)
-		check(err)
+		var headers []kafka.Header
+		value := retried(func() (value []byte, err error) {
+			headers, value, err = c.serialize(topic, order{firstID + int32(i), customer{"Zoë"}}, writeID)
+			return value, err
+		})
 		delivered := make(chan kafka.Event, 1)
 		check(producer.Produce(&kafka.Message{TopicPartition: kafka.TopicPartition{Topic: &topic}, Headers: headers, Value: value}, delivered))
 		check((<-delivered).(*kafka.Message).TopicPartition.Error)
@@ -75,8 +79,18 @@ func read(brokers, topic string, c codec, count int) {
 			continue // a broker is down, and may be the only one that the client has tried
 		}
 		check(err)
-		fmt.Printf("%s %s\n", topic, must(json.Marshal(must(c.deserialize(topic, m.Headers, m.Value)))))
+		o := retried(func() (order, error) { return c.deserialize(topic, m.Headers, m.Value) })
+		fmt.Printf("%s %s\n", topic, must(json.Marshal(o)))
 		count--
+	}
+}
+
+// retried repeats f while the registry elects a leader.
+func retried[T any](f func() (T, error)) T {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		if value, err := f(); err == nil || time.Now().After(deadline) {
+			return must(value, err)
+		}
 	}
 }
 
