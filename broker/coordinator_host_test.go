@@ -44,7 +44,11 @@ type coordinatorHost struct {
 // newCoordinatorHost starts a node with a topic "t" of 100 partitions and a group
 // coordinator. Each setting is "name=value".
 func newCoordinatorHost(tb testing.TB, fs vfs.FS, settings ...string) *coordinatorHost {
-	h := &coordinatorHost{tb: tb, fs: fs, cfg: broker.DefaultConfig(1, "test"), replies: map[uint64]wire.Body{}}
+	return newCoordinatorHostWith(tb, fs, broker.DefaultConfig(1, "test"), settings...)
+}
+
+func newCoordinatorHostWith(tb testing.TB, fs vfs.FS, cfg broker.Config, settings ...string) *coordinatorHost {
+	h := &coordinatorHost{tb: tb, fs: fs, cfg: cfg, replies: map[uint64]wire.Body{}}
 	configs := []metadata.Config{{Name: "offsets.topic.num.partitions", Value: "1"}}
 	for _, s := range settings {
 		name, value, _ := strings.Cut(s, "=")

@@ -46,8 +46,12 @@ type queueHost struct {
 }
 
 func newQueueHost(t *testing.T, brokerSettings ...string) *queueHost {
+	return newQueueHostWith(t, broker.DefaultConfig(1, "test"), brokerSettings...)
+}
+
+func newQueueHostWith(t *testing.T, cfg broker.Config, brokerSettings ...string) *queueHost {
 	settings := append([]string{"share.coordinator.state.topic.num.partitions=1", "transaction.state.log.num.partitions=1"}, brokerSettings...)
-	h := &queueHost{securedHost: securedHost{newCoordinatorHost(t, simdisk.New(), settings...)}, lastConn: 100}
+	h := &queueHost{securedHost: securedHost{newCoordinatorHostWith(t, simdisk.New(), cfg, settings...)}, lastConn: 100}
 	h.call(createShareStateTopic(h.topicID("t")))
 	h.advance(time.Second)
 	h.want(h.call(initializeShareState(h.topicID("t"), 1, -1)))
@@ -702,6 +706,25 @@ func TestDefaultDeadLetterTopic(t *testing.T) {
 				t.Errorf("the creation counts as %d failures", failures)
 			}
 		})
+	}
+}
+
+func TestDefaultDeadLetterTopicNeedsNoRestartAfterAnUpgrade(t *testing.T) {
+	cfg := broker.DefaultConfig(1, "test")
+	belowSafeDefaults(&cfg)
+	h := newQueueHostWith(t, cfg)
+	if level := h.node.Image().FeatureLevel(); level != cfg.BootstrapLevel {
+		t.Fatalf("the node has risen to level %d by itself", level)
+	}
+	update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: metadata.FeatureName, MaxVersionLevel: int16(metadata.LevelSafeDefaults)}
+	h.want(h.call(&kmsg.UpdateFeaturesRequest{TimeoutMillis: 1000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{update}}))
+	h.rejectFirst(t)
+	h.wantProgress(1, 0)
+	if _, exists := h.node.Image().Topic("dlq.g"); !exists {
+		t.Fatal("the record was discarded")
+	}
+	if letters := h.lettersIn("dlq.g"); len(letters) != 1 {
+		t.Errorf("dead letters %q, want one", letters)
 	}
 }
 

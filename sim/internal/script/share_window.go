@@ -20,10 +20,11 @@ func fillShareWindow(e *env) {
 	ackType := int8(accept)
 	locks, held := 2+e.rng.Int64N(6), e.rng.Int64N(4)
 	configs := map[string]string{"share.auto.offset.reset": "earliest"}
-	if e.oneIn(2) {
+	namesTopic := e.oneIn(2)
+	if namesTopic {
 		configs[metadata.DeadLetterTopicConfig] = "dlq.named"
-		e.level = pick(e.rng, metadata.FloorLevel, metadata.NewestLevel)
 	}
+	e.level = pick(e.rng, metadata.FloorLevel, metadata.NewestLevel)
 	e.bootForClients(2, cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 		cluster.Setting("group.share.min.partition.max.record.locks", 1), cluster.Setting("group.share.partition.max.record.locks", locks))
 	e.request(1, (&sharegroup.Group{ID: group, Configs: configs}).ConfigureRequest())
@@ -70,6 +71,11 @@ func fillShareWindow(e *env) {
 
 	const createsTopics = "errors.deadletterqueue.auto.create.topics.enable"
 	e.configure(allBrokers, createsTopics, "false")
+	if !namesTopic && e.level < metadata.LevelSafeDefaults { // the default topic must apply from then on, without a restart
+		update := kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: metadata.FeatureName, MaxVersionLevel: int16(metadata.NewestLevel), UpgradeType: 1}
+		e.request(1, &kmsg.UpdateFeaturesRequest{TimeoutMillis: 5000, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{update}})
+		e.settle()
+	}
 	e.produce(acksAll, message{})
 	ackType = reject
 	consume()
