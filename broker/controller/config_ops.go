@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -104,7 +105,11 @@ func applyListOp(old string, found bool, change configOp, table []*metadata.Conf
 			list = slices.Delete(list, pos, pos+1)
 		}
 	}
-	return strings.Join(list, ","), nil
+	value := strings.Join(list, ",")
+	if change.op == kmsg.IncrementalAlterConfigOpAppend && len(value) > math.MaxInt16 { // no response could describe it
+		return "", fmt.Errorf("%w: %s would be longer than %d bytes", metadata.ErrInvalidConfig, change.name, math.MaxInt16)
+	}
+	return value, nil
 }
 
 // listValues splits a comma-separated list, dropping empty elements.
