@@ -410,9 +410,13 @@ func (p *printer) errIfIncomplete(reason string) error {
 
 // print prints fetched records, and reports whether --count or --until-end is satisfied.
 func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, err error) {
-	// run handles an interrupt and a timeout, and the client retries after a hung broker.
 	for _, e := range fetches.Errors() {
-		if !errors.Is(e.Err, context.Canceled) && !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, dialer.ErrHung) {
+		switch {
+		case errors.Is(e.Err, context.Canceled), errors.Is(e.Err, context.DeadlineExceeded): // run handles these
+		case errors.Is(e.Err, dialer.ErrHung): // the client retries
+		case e.Partition < 0 && e.Topic == "": // a whole request has failed, which the client retries too
+			p.logins.warnOfRetry(e.Err)
+		default:
 			return false, fmt.Errorf("partition %d: %w", e.Partition, e.Err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/pawlbroker/pawl/broker/server/security"
 )
 
-// loginHook reports a consumer's rejected logins, which franz-go retries silently. It stops the consumer once a broker
+// loginHook reports a consumer's rejected logins, which franz-go retries without limit. It stops the consumer once a broker
 // has rejected every login for --timeout, unless a fetch was served meanwhile. A restart does not count, because a
 // starting broker closes the connection instead.
 type loginHook struct {
@@ -25,6 +25,7 @@ type loginHook struct {
 	stop     context.CancelCauseFunc
 
 	warnOfProvider sync.Once
+	warnOfOther    sync.Once
 
 	mu            sync.Mutex
 	rejectedSince map[int32]time.Time // by broker
@@ -57,6 +58,15 @@ func (h *loginHook) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ ti
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		clear(h.rejectedSince)
+	}
+}
+
+// warnOfRetry reports the first failed request whose cause, such as an invalid certificate, has no warning of its own.
+func (h *loginHook) warnOfRetry(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !errors.Is(err, kerr.SaslAuthenticationFailed) && !errors.Is(err, security.ErrTokenEndpoint) {
+		h.warnOfOther.Do(func() { fmt.Fprintf(h.warnings, "warning: a request has failed; retrying: %v\n", err) })
 	}
 }
 
