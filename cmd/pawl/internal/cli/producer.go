@@ -132,9 +132,6 @@ type sendMode int
 const (
 	// sendPlain batches records, and relies on franz-go's delivery timeout.
 	sendPlain sendMode = iota
-	// sendTimestamped is for records with explicit timestamps. They time out through their context, because franz-go
-	// measures its delivery timeout from the record's timestamp.
-	sendTimestamped
 	// sendOversized is for a record above the batch limit. It is sent in its own batch, and the broker decides
 	// whether it fits after compression.
 	sendOversized
@@ -242,14 +239,10 @@ func (p *producer) send(ctx context.Context, r *kgo.Record) error {
 		}
 	}
 
-	// Once one record has had a timestamp, later ones stay in sendTimestamped, since each change of client waits
-	// for a flush.
 	p.hasTimestamps = p.hasTimestamps || !r.Timestamp.IsZero()
 	mode := sendPlain
 	if singleBatchBytes(r) > p.batchBytes() {
 		mode = sendOversized
-	} else if p.hasTimestamps {
-		mode = sendTimestamped
 	}
 	client, err := p.client(ctx, mode)
 	if err != nil {
