@@ -92,15 +92,31 @@ func TestReadResponseIsSentOnce(t *testing.T) {
 	}
 }
 
+// After a TLS handshake the client's kernel delays its ACKs, so the reset comes before the response is acknowledged.
 func TestClientThatAlwaysResetsAdvances(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	instance := c.newBacklog(c.caller, "t", "0", "1", "2")
-	for i, offset := range []int{0, 0, 0, 0, 1, 2} {
-		socket, stream := instance.rawPoll(false)
-		if body := readBody(t, stream); !strings.Contains(body, fmt.Sprintf(`"offset":%d`, offset)) {
-			t.Fatalf("response %d is %s", i, body)
+	plain, secure := newCluster(t, 1, nil), newSecureCluster(t, 1)
+	for c, owner := range map[*cluster]caller{plain: plain.caller, secure: secure.as("admin")} {
+		instance := c.newBacklog(owner, "t", "0", "1", "2")
+		for i, offset := range []int{0, 0, 0, 0, 1, 2} {
+			socket, stream := instance.rawPoll(false)
+			if body := readBody(t, stream); !strings.Contains(body, fmt.Sprintf(`"offset":%d`, offset)) {
+				t.Fatalf("%s: response %d is %s", instance.url, i, body)
+			}
+			check(t, socket.SetLinger(0))
+			socket.Close()
 		}
-		check(t, socket.SetLinger(0))
+	}
+}
+
+func TestResponseThatWasNeverSentWholeIsNeverSkipped(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	large := `"` + strings.Repeat("x", 700_000) + `"`
+	instance := c.newBacklog(c.caller, "t", large, "1")
+	for range 6 {
+		socket, stream := instance.rawPoll(false)
+		_, err := stream.Read(make([]byte, 1))
+		check(t, err)
 		socket.Close()
 	}
+	instance.expectValues("/records?max_bytes=1", large)
 }

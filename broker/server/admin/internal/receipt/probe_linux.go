@@ -6,12 +6,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probe returns the number of bytes that the peer has not acknowledged, and whether the connection has failed. A socket
-// that cannot be asked shows neither.
-func probe(conn *net.TCPConn, isShutDown bool) (unacknowledged int64, reset bool) {
+// probe returns the socket's backlog, and whether the connection has failed. A socket that cannot be asked shows neither.
+func probe(conn *net.TCPConn, isShutDown bool) (b backlog, reset bool) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return 0, false
+		return backlog{}, false
 	}
 	raw.Control(func(fd uintptr) {
 		if isShutDown { // an orderly end leads to the same state, but no reader has taken the error
@@ -20,8 +19,9 @@ func probe(conn *net.TCPConn, isShutDown bool) (unacknowledged int64, reset bool
 		} else if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			reset = info.State == unix.BPF_TCP_CLOSE
 		}
-		bytes, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
-		unacknowledged = int64(bytes)
+		unacknowledged, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		unsent, _ := unix.IoctlGetInt(int(fd), unix.SIOCOUTQNSD)
+		b = backlog{int64(unacknowledged), int64(unsent)}
 	})
-	return unacknowledged, reset
+	return b, reset
 }

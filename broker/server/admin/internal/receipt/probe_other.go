@@ -4,4 +4,4 @@ package receipt
 
 import "net"
 
-func probe(*net.TCPConn, bool) (unacknowledged int64, reset bool) { return 0, false }
+func probe(*net.TCPConn, bool) (b backlog, reset bool) { return backlog{}, false }

@@ -10,8 +10,11 @@ import (
 	"time"
 )
 
-// ackTimeout is how long Settle waits for the next acknowledgement. It is well above the delay of a TCP ACK.
-const ackTimeout = time.Second
+const (
+	// ackTimeout is how long to wait for the next acknowledgement. It is well above the delay of a TCP ACK.
+	ackTimeout   = time.Second
+	pollInterval = 2 * time.Millisecond
+)
 
 // Outcome is what a connection shows of a response.
 type Outcome int8
@@ -20,7 +23,7 @@ type Outcome int8
 const (
 	Received       Outcome = iota // or nothing shows otherwise
 	Unacknowledged                // the client's machine lacks a part of it
-	Reset                         // the client reset the connection next, as a socket does that is closed with unread data
+	Reset                         // all of it was sent, and the client reset the connection next, as a socket does that is closed with unread data
 )
 
 // Conn is an accepted connection, below TLS. While it has unsettled receipts, Close only shuts it down.
@@ -32,6 +35,7 @@ type Conn struct {
 	written  int64 // bytes, including those of a write in progress
 	resetAt  int64 // written when a reset was first seen, or 0
 	receipts int
+	lastEnd  int64 // Receipt.end of the latest receipt
 	closed   bool
 	finBytes int64 // 1 once a FIN has been sent, which the kernel counts like a byte
 }
@@ -50,17 +54,29 @@ func (c *Conn) Attach(ctx context.Context) context.Context {
 }
 
 func (c *Conn) Write(p []byte) (int, error) {
+	for began := time.Now(); c.awaitsAck() && time.Since(began) < ackTimeout; {
+		time.Sleep(pollInterval)
+	}
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return 0, net.ErrClosed
 	}
-	if c.receipts > 0 {
-		c.unacknowledged() // a later reset may be the reply to p, such as to the alert that ends TLS
-	}
 	c.written += int64(len(p))
 	c.mu.Unlock()
 	return c.Conn.Write(p)
+}
+
+// awaitsAck reports whether the last bytes written are a response whose outcome is still open. More bytes would hide that
+// outcome: a client that has read the response, but not the alert that ends TLS, resets the connection without an ACK.
+func (c *Conn) awaitsAck() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.receipts == 0 {
+		return false
+	}
+	b := c.poll()
+	return c.written == c.lastEnd && c.resetAt == 0 && b.unacknowledged > 0
 }
 
 // CloseWrite shuts down the writing side.
@@ -76,7 +92,7 @@ func (c *Conn) Close() error {
 	if c.receipts == 0 {
 		return c.Conn.Close()
 	}
-	c.unacknowledged()
+	c.poll()
 	c.closed = true
 	if c.tcp.CloseWrite() == nil { // it fails after a reset
 		c.finBytes = 1
@@ -85,13 +101,16 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// unacknowledged returns the number of written bytes that the peer has not acknowledged, and notes a reset.
-func (c *Conn) unacknowledged() int64 {
-	bytes, reset := probe(c.tcp, c.closed)
+// backlog counts the written bytes that a socket still holds. The unsent ones are among the unacknowledged.
+type backlog struct{ unacknowledged, unsent int64 }
+
+// poll returns the connection's backlog, and notes a reset.
+func (c *Conn) poll() backlog {
+	b, reset := probe(c.tcp, c.closed)
 	if reset && c.resetAt == 0 {
 		c.resetAt = c.written
 	}
-	return bytes
+	return b
 }
 
 // Receipt stands for the response that was last written to a connection.
@@ -110,6 +129,7 @@ func For(r *http.Request) *Receipt {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.receipts++
+	c.lastEnd = c.written
 	return &Receipt{c, c.written}
 }
 
@@ -120,10 +140,11 @@ func (r *Receipt) Settle(ctx context.Context) Outcome {
 	}
 	defer r.release()
 	var deadline time.Time
-	for least := int64(-1); ; time.Sleep(2 * time.Millisecond) {
-		missing, resetAt := r.check()
+	for least := int64(-1); ; time.Sleep(pollInterval) {
+		b, resetAt := r.check()
+		missing := b.unacknowledged
 		switch {
-		case missing <= 0 && resetAt == r.end:
+		case b.unsent <= 0 && resetAt == r.end: // a reset cancels the delayed ACK of a client that has read everything
 			return Reset
 		case missing <= 0:
 			return Received
@@ -135,13 +156,13 @@ func (r *Receipt) Settle(ctx context.Context) Outcome {
 	}
 }
 
-// check returns the number of the response's bytes that are not acknowledged, and Conn.resetAt.
-func (r *Receipt) check() (missing, resetAt int64) {
+// check returns the response's part of the backlog, and Conn.resetAt.
+func (r *Receipt) check() (b backlog, resetAt int64) {
 	c := r.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	missing = c.unacknowledged() - (c.written + c.finBytes - r.end)
-	return missing, c.resetAt
+	all, later := c.poll(), c.written+c.finBytes-r.end
+	return backlog{all.unacknowledged - later, all.unsent - later}, c.resetAt
 }
 
 func (r *Receipt) release() {
