@@ -206,13 +206,18 @@ func (r *repairRun) check(o remotelog.Object) error {
 	return err
 }
 
-// rewrite replaces an unreadable data object from the disk, and by gaps where the operator has allowed that.
+// rewrite replaces an unreadable data object from the disk, and by gaps where the operator has allowed that. With dataOnly,
+// the result may cover only a part of it.
 func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelog.Object) {
 	unchanged, from := []remotelog.Object{o}, max(o.Base, r.log.Start)
-	lost := Range{from, min(max(from, r.upload.from), o.Next)}
-	if o.Next > r.upload.limit {
-		lost.To = o.Next
+	local := Range{min(max(from, r.upload.from), o.Next), min(r.upload.limit, o.Next)}
+	switch {
+	case r.dataOnly && local.From < local.To: // a follower is about to drop its part, so it cannot wait for the rest
+		from = local.From
+	case local.To < o.Next:
+		local = Range{o.Next, o.Next}
 	}
+	lost := Range{from, local.From}
 	if lost.From < lost.To && (!isCorruption(cause) || lost.From < r.skip.From || lost.To > r.skip.To) {
 		r.noteLost(lost, cause)
 		return unchanged
@@ -225,8 +230,8 @@ func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelo
 		written = append(written, r.put(r.salvage(o, lost)))
 	}
 	upload := r.upload
-	upload.limit, upload.appendTime, upload.maxBytes = o.Next, o.Newest, max(upload.maxBytes, o.Bytes)
-	for upload.from = lost.To; upload.from < o.Next && r.err == nil; upload.from = written[len(written)-1].Next {
+	upload.limit, upload.appendTime, upload.maxBytes = local.To, o.Newest, max(upload.maxBytes, o.Bytes)
+	for upload.from = local.From; upload.from < local.To && r.err == nil; upload.from = written[len(written)-1].Next {
 		data, err := upload.read()
 		if err == nil && data.Batches[0].BaseOffset() < upload.from && upload.from > r.log.Start {
 			err = fmt.Errorf("offset %d is within a local batch", upload.from)

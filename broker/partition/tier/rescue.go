@@ -11,7 +11,7 @@ import (
 // A leader checks the store before it deletes local records, and its followers rely on that. A replica that was away,
 // or whose new leader never had the records, cannot. Before it drops them it runs a rescue: it checks the store itself,
 // and uploads the records of the missing objects, and of the corrupt ones if a replica has skipped them.
-// The leader's repair finds those by their keys.
+// The leader's repair finds those by their keys. A part of an object may not suffice for that, and is then kept and reported.
 
 // Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end. A failure of the store ends it
 // too, since replication must go on, and is reported in Output.Unseen. It reports false if there is nothing to wait for.
