@@ -10,7 +10,7 @@ type Mistakes struct {
 	Kind int64
 }
 
-const mistakeKinds = 13
+const mistakeKinds = 14
 
 func (m *Mistakes) fields() []field {
 	return []field{

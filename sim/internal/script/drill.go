@@ -37,6 +37,7 @@ var mistakes = []struct {
 	{"a wiped cluster runs the backup schedule", false, backUpWipedCluster},
 	{"backups are archived", false, archiveBackups},
 	{"another cluster recovers the tiered topic", false, recoverRemote},
+	{"objects expire while a follower is away", true, expireObjectsOfAbsentFollower},
 }
 
 type drill struct {

@@ -4,8 +4,10 @@ package script
 
 import (
 	"strings"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
+	"github.com/pawlbroker/pawl/internal/objstore"
 )
 
 // expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk. No check can exclude
@@ -23,6 +25,30 @@ func expireObjects(d *drill) {
 		d.RunFor(noticeTime)
 	}
 	d.dropLocalCopies()
+}
+
+// expireObjectsOfAbsentFollower leaves the last copies of some records to a follower, which returns while the store is down.
+// Its leader's log then starts within its own, or after it.
+func expireObjectsOfAbsentFollower(d *drill) {
+	d.configure(tiered, map[string]string{"local.retention.bytes": "-2", "local.retention.ms": "-2"})
+	d.produce()
+	follower := d.shuffledMachines()[0]
+	d.stop(follower)
+	for range d.rng.IntN(3) {
+		d.produce()
+	}
+	d.configure(tiered, map[string]string{"local.retention.bytes": "0"})
+	d.RunFor(noticeTime)
+	d.destroy(func() {
+		for _, key := range d.someObjects() {
+			d.store.Set(key, nil)
+		}
+	})
+	d.store.Faults.OutageUntil = time.Duration(d.Kernel.Now()) + startLimit
+	d.store.Faults.OutageErr = pick(d.rng, nil, objstore.ErrUnavailable)
+	d.start(follower)
+	// The nodes back off from a failing store, so the follower's uploads begin a little later.
+	d.RunFor(d.store.Faults.OutageUntil - time.Duration(d.Kernel.Now()) + noticeTime)
 }
 
 // archiveObjects moves objects to a storage class that cannot be read.
