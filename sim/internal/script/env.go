@@ -75,6 +75,11 @@ func (e *env) boot(nodes, voters int64, settings ...metadata.Config) {
 	e.settle()
 }
 
+// drawTrash returns a setting for a script that deletes topics. To a client, the trash must make no difference.
+func (e *env) drawTrash() metadata.Config {
+	return cluster.Setting(metadata.TrashRetentionConfig, pick[int64](e.run.Kernel.Stream("script trash"), 0, time.Hour.Milliseconds()))
+}
+
 // bootstrapLevel makes a new cluster start at a feature level.
 type bootstrapLevel struct {
 	cluster.NopObserver

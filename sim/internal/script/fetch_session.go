@@ -31,7 +31,7 @@ func (l *fetchedLog) end() int64 { return int64(len(l.timestamps)) }
 // fetchAtEdges reads two topics through one fetch session, at and beyond the edges of their logs, and looks up timestamps.
 func fetchAtEdges(e *env) {
 	const other = topic + "-0"
-	e.bootForClients(2)
+	e.bootForClients(2, e.drawTrash())
 	e.create(other, 1, 1)
 	newLog := func(name string, index int32) *fetchedLog {
 		return &fetchedLog{Partition: history.Partition{Topic: name, Index: index}, id: e.topicID(name)}

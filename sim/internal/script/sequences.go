@@ -30,7 +30,7 @@ type sequenceModel struct {
 // deleted and the topic is created again.
 func sendSequences(e *env) {
 	e.unmodelled = true // the script's own model suffices
-	e.bootForClients(1)
+	e.bootForClients(1, e.drawTrash())
 	e.configure(topic, "cleanup.policy", pick(e.rng, "delete", "compact,delete"))
 	var producers [2]sequenceModel
 	var end record.Offset

@@ -20,7 +20,7 @@ const defaultPartitions = 2
 // changeTopics sends requests that mix valid and invalid entries. Exactly the valid ones must take effect, unless the
 // request only validates, and the same node must show that at once.
 func changeTopics(e *env) {
-	e.boot(pick[int64](e.rng, 1, 3), 3, cluster.Setting("num.partitions", defaultPartitions), cluster.Setting("default.replication.factor", 1))
+	e.boot(pick[int64](e.rng, 1, 3), 3, cluster.Setting("num.partitions", defaultPartitions), cluster.Setting("default.replication.factor", 1), e.drawTrash())
 	model := topicModel{}
 	for range 30 {
 		next, to := maps.Clone(model), e.anyNode()
