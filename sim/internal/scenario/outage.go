@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -208,6 +210,9 @@ func majorityDown(e *env, rng *rand.Rand) {
 	}
 	probe.CheckWithoutQuorum(m.NodeID())
 	probe.Wait = e.RunUntil
+	if rng.IntN(2) == 0 {
+		restartWithoutQuorum(e, m)
+	}
 	for _, restore := range restores {
 		restore()
 	}
@@ -215,4 +220,15 @@ func majorityDown(e *env, rng *rand.Rand) {
 		probe.Cluster = e.Probe
 		probe.DeleteTopic()
 	}
+}
+
+// restartWithoutQuorum gives a client's request to a node that cannot join. The request must wait, even once the node
+// has begun to respond to requests for its health.
+func restartWithoutQuorum(e *env, m *cluster.Machine) {
+	const healthReportedAfter = 7 * time.Second
+	restore := takeDown(e, m, killed)
+	restore()
+	e.RunUntil(cluster.HealLimit, func() bool { return m.Node != nil })
+	e.ConnectProbe(cluster.HealLimit).SendToNode(m.Index, kmsg.NewPtrMetadataRequest(), func(kmsg.Response, error) {})
+	e.RunFor(healthReportedAfter)
 }

@@ -52,6 +52,7 @@ func Attach(c *cluster.Cluster) []Checker {
 		newStaleNodeChecker(b),
 		newRemedyChecker(b),
 		newClaimChecker(b),
+		newStartingNodeChecker(b),
 	}
 	for _, checker := range all {
 		c.Observers = append(c.Observers, checker)
