@@ -90,3 +90,34 @@ func TestNodeWithTopicsStopsBesideARecoveredQuorum(t *testing.T) {
 	recovered.start()
 	left.awaitStop(broker.ErrSuperseded)
 }
+
+// All voters lose their disks and bootstrap a new quorum, before the operator recovers the old one from an observer.
+func TestQuorumWithoutTopicsGivesWayToARecoveredOne(t *testing.T) {
+	w := newTestCluster(t, 3, 4)
+	survivor, emptied := w.nodes[4], w.list()[:3]
+	w.ready()
+	survivor.create("t", 1)
+	w.produce("t", 0)
+	for _, n := range w.list() {
+		n.kill()
+	}
+	for _, n := range emptied {
+		n.disk = n.disk.Wipe()
+		n.start()
+	}
+	w.runFor(5 * time.Second)
+	if err := survivor.readAsSurvivor().Recover(survivor.Wall()); err != nil {
+		t.Fatal(err)
+	}
+	survivor.start()
+	for _, n := range emptied {
+		n.wantStop = broker.ErrRestart
+	}
+	for _, n := range emptied {
+		n.awaitStop(broker.ErrRestart)
+	}
+	for _, n := range emptied {
+		n.start()
+		w.until("an emptied node has the recovered topic", func() bool { return n.firstPartition("t") != nil })
+	}
+}

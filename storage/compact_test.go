@@ -51,7 +51,17 @@ func TestCompactionDetectsCorruptInput(t *testing.T) {
 		if err := l.pass(); !errors.As(err, new(*storage.CorruptionError)) || !slices.Equal(l.view().Files(), before) {
 			t.Errorf("corruption at position %d: %v", pos, err)
 		}
+		l.append(1) // the store has survived
 	}
+}
+
+func TestStoreSurvivesAReadErrorOfCompaction(t *testing.T) {
+	l := halfCompactedLog(t)
+	l.disk.BreakSector(l.view().Files()[0], 0)
+	if err := l.pass(); !errors.Is(err, storage.ErrUnread) {
+		t.Fatalf("got %v, want %v", err, storage.ErrUnread)
+	}
+	l.append(1)
 }
 
 func TestCorruptionOfCompactedSegmentIsDetected(t *testing.T) {

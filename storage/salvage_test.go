@@ -380,6 +380,34 @@ func requireKept(t *testing.T, before, after simdisk.Contents) {
 	}
 }
 
+func TestAcceptanceDoesNotCoverALaterLoss(t *testing.T) {
+	s := newScenario(t)
+	id := ids()[0]
+	v, err := s.store.View(id)
+	must(t, err)
+	segments := v.Files()
+	must(t, s.store.Close(nil))
+	plan := func() (*storage.Salvage, storage.SalvagedLog) {
+		p, err := storage.PlanSalvage(s.disk, s.cfg, nil)
+		must(t, err)
+		return p, p.Logs[slices.IndexFunc(p.Logs, func(l storage.SalvagedLog) bool { return l.ID == id })]
+	}
+	s.disk.FlipBit(segments[0], 70, 0)
+	first, _ := plan()
+	must(t, first.Apply(storage.SalvageOptions{Accept: acceptAll}))
+	if _, l := plan(); !l.Accepted {
+		t.Fatalf("the acceptance is forgotten: %+v", l)
+	}
+
+	rec := s.reopen(t)
+	segments = rec.Logs[slices.IndexFunc(rec.Logs, func(l storage.RecoveredLog) bool { return l.ID == id })].View.Files()
+	must(t, s.store.Close(nil))
+	s.disk.FlipBit(segments[len(segments)-1], 70, 0)
+	if _, l := plan(); len(l.Lost) == 0 || l.Accepted {
+		t.Errorf("the offsets %v are lost, and accepted is %t", l.Lost, l.Accepted)
+	}
+}
+
 func TestDumpShowsTheMark(t *testing.T) {
 	s := newScenario(t)
 	files := s.disk.Contents()

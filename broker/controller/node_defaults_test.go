@@ -200,6 +200,15 @@ func TestMinISROfTwoOutlastsItsSettingUntilTheDefaultReplacesIt(t *testing.T) {
 	}
 }
 
+func TestLevelThatChangesNoDefaultPublishesNoMinISR(t *testing.T) {
+	c := newDefaultsCluster(t)
+	c.start(1, "", "min.insync.replicas=2")
+	c.apply(publishedMinISR(""))
+	if records := c.RaiseLevel(c.image, metadata.FloorLevel); len(records) != 1 {
+		t.Errorf("got %v, want only the level", records)
+	}
+}
+
 func TestPostponedMinISRLeavesTheDefaultInEffect(t *testing.T) {
 	c := newDefaultsCluster(t)
 	c.apply(c.RaiseLevel(c.image, metadata.LevelSafeDefaults)...)

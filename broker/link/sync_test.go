@@ -265,6 +265,27 @@ func TestOlderTimestampLimitIsTranslated(t *testing.T) {
 	}
 }
 
+func TestUnselectedTopicGetsNeitherAMirrorNorACLs(t *testing.T) {
+	s := scriptedSyncer(nil, nil)
+	s.source.topics["private"] = &kclient.Topic{Name: "private"}
+	s.selectsTopic = func(name string) bool { return name == "t" }
+	if got := s.topics.newTopics(); !slices.Equal(got, []string{"t"}) {
+		t.Errorf("mirrors %v", got)
+	}
+	if got := s.topicScope().mirrored[kmsg.ACLResourceTypeTopic]; !slices.Equal(got, []string{"t"}) {
+		t.Errorf("copies the ACLs of %v", got)
+	}
+}
+
+// A mirror that began after the final round would stay read-only behind a promotion.
+func TestRoundForSomeTopicsAddsNoMirror(t *testing.T) {
+	s := scriptedSyncer(nil, nil)
+	s.only = map[string]bool{"other": true}
+	if got := s.topics.newTopics(); len(got) > 0 {
+		t.Errorf("mirrors %v", got)
+	}
+}
+
 func TestVendorsTopicsNeedTheirExactNames(t *testing.T) {
 	s := scriptedSyncer(nil, nil)
 	for name, flagged := range map[string]bool{"__amazon_msk_canary": false, "__debezium-heartbeat": false, "flagged": true} {

@@ -75,6 +75,12 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		config := &n.partition().Topic.Config
 		config.UncleanLeaderAllowed, config.Tiering.Enabled = !byOperator, !c.OneIn(4)
 		overrules := byOperator && config.Tiering.Enabled
+		mayAdopt := config.Tiering.Enabled && c.OneIn(3) // a node that has yet to see its store holds its leaders
+		if mayAdopt {
+			settings, err := metadata.NewBrokerConfig(configs("remote.log.storage.system.enable=true", "pawl.remote.url=s3://bucket"))
+			n.must(err)
+			n.table.SetBrokerConfig(settings, n.at)
+		}
 		n.table.SetImage(image)
 		n.table.Assign(Assignment{Topic: n.topic, Partition: &state, MinISR: 1}, nil, n.at, &n.out)
 		for _, j := range truncations {
@@ -87,7 +93,8 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		c.Reached("forked leader", forked && !overrules)
 		c.Reached("short log with whole objects", !continues && !forked && wholeObjects > 0)
 		c.Reached("fork that an operator chose", forked && overrules)
-		c.Require(r.IsActiveLeader() == continues, "the leader is active: %t, with %d of %d uploaded records", r.IsActiveLeader(), common, remote.End())
+		c.Reached("forked leader that is held", forked && mayAdopt && !overrules)
+		c.Require(r.IsActiveLeader() == (continues && !mayAdopt), "the leader is active: %t, with %d of %d uploaded records", r.IsActiveLeader(), common, remote.End())
 		if continues || overrules {
 			c.Require(r.HighWatermark() == r.LogEnd(), "the high watermark %d is below the log end offset %d", r.HighWatermark(), r.LogEnd())
 			return
@@ -95,5 +102,5 @@ func TestGeneratedLeadersThatLackUploadedRecords(t *testing.T) {
 		c.Require(r.HighWatermark() <= common, "the high watermark %d is beyond the fork at %d", r.HighWatermark(), common)
 		// A rescue uploads only committed records.
 		c.Require(r.HighWatermark() >= wholeObjects, "the high watermark %d hides local copies of objects below %d", r.HighWatermark(), wholeObjects)
-	}, "forked leader", "failed truncation", "short log with whole objects", "fork that an operator chose")
+	}, "forked leader", "failed truncation", "short log with whole objects", "fork that an operator chose", "forked leader that is held")
 }

@@ -268,6 +268,7 @@ func TestRestoreChecksTheOrderOfProducers(t *testing.T) {
 		"a lower producer after a run":   {[]storage.Part{shared(2), plain(1)}, rejected},
 		"a run around an entry":          {[]storage.Part{plain(2, 0), shared(1, 3)}, rejected},
 		"a producer without batches":     {[]storage.Part{plain(-1)}, rejected},
+		"a list of 4 billion batches":    {[]storage.Part{{Data: kbin.AppendUint32(entries(1)[:16], math.MaxUint32)}}, rejected},
 		"an entry that is cut off early": {[]storage.Part{{Data: entries(1)[:30]}}, rejected},
 	} {
 		s, err := RestoreParts([]byte{lastWriteVersion}, c.parts, 0)
@@ -275,6 +276,30 @@ func TestRestoreChecksTheOrderOfProducers(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		} else if err == nil && s.producers.packed != c.packed {
 			t.Errorf("%s: %d producers are packed, want %d", name, s.producers.packed, c.packed)
+		}
+	}
+}
+
+func TestSnapshotWithoutAKnownVersionIsRejected(t *testing.T) {
+	empty := appendTransactions(nil, storage.AbortIndex{}, nil)
+	for _, version := range []byte{baseVersion - 1, transactionalVersion + 1} {
+		if _, err := RestoreParts(append([]byte{version}, empty...), nil, 0); !errors.Is(err, ErrSnapshot) {
+			t.Errorf("version %d: %v", version, err)
+		}
+	}
+	if _, err := RestoreParts(nil, idleProducers(2).SnapshotParts(nil)[1:], 0); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("without its first part: %v", err)
+	}
+}
+
+// A snapshot that has nothing but its prefix and version is omitted. One whose last part has that size is not.
+func TestSnapshotKeepsItsPartsAfterAnyPrefix(t *testing.T) {
+	s := idleProducers(2)
+	s.Add(Batch{ID: 9, Base: 2, Next: 3}, 10*second)
+	want := s.Snapshot()
+	for n := range 2 * minEntryBytes {
+		if got := join(s.SnapshotParts(make([]byte, n)))[n:]; !slices.Equal(got, want) {
+			t.Errorf("after %d bytes, the snapshot has %d bytes, want %d", n, len(got), len(want))
 		}
 	}
 }

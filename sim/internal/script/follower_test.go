@@ -1,8 +1,11 @@
 package script
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
@@ -66,4 +69,31 @@ func TestFollowerFetchesSoonAfterItsLeadersRepair(t *testing.T) {
 	if v != nil {
 		t.Errorf("%s: %s", v.Check, v.Text)
 	}
+}
+
+// No follower fetches the batch, and a consumer whose checksum fails can only ask for it again.
+func TestLeaderRepairsABatchThatAConsumerCannotPass(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.config.LargeAppend = 1
+		e.boot(3, 1)
+		e.create(topic, 1, 2, 1, 3)
+		e.settle()
+		e.produce(acksAll, message{valueBytes: 100})
+		leader, view := e.Machine(2), e.replica(2).View
+		file := view.Files()[0]
+		intact, _ := leader.Disk.Peek(file)
+		intact = slices.Clone(intact)
+		fetch := func() {
+			e.conns.SendToNode(leader.Index, kafka.FetchRequest(firstPartition, 0, 1<<20), func(kmsg.Response, error) {})
+		}
+		leader.Corrupted = leader.Disk.FlipBit(file, view.Size()-10, 0)
+		e.require(leader.Corrupted, "no bit has flipped")
+		e.Check.FileCorrupted(leader.Index, file)
+		for range 10 {
+			fetch()
+			e.RunFor(300 * time.Millisecond)
+		}
+		repaired, _ := leader.Disk.Peek(e.replica(2).View.Files()[0])
+		e.require(slices.Equal(repaired, intact), "the batch is still corrupt")
+	})
 }

@@ -432,5 +432,6 @@ func TestReplicaThatIsAddedAgainKeepsItsTail(t *testing.T) {
 		unblock()
 		e.never(5*time.Second, "the added replica rejoins", func() bool { return e.inSync(3) })
 		e.requireEqual("the added replica's log end", e.replica(3).LogEnd, 2)
+		e.require(!e.replica(3).Removed, "the added replica still counts as removed")
 	})
 }

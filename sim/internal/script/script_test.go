@@ -8,9 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/pawlbroker/pawl/sim/internal/client/kafka"
 	"github.com/pawlbroker/pawl/sim/internal/cluster"
 	"github.com/pawlbroker/pawl/sim/internal/exempt"
 	"github.com/pawlbroker/pawl/sim/swarm"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 var seeds = flag.Uint64("seeds", 5, "runs of each script")
@@ -104,21 +106,58 @@ func TestALostPartitionExcusesOnlyItself(t *testing.T) {
 	}
 }
 
-func TestFollowerFetchesAsSoonAsItsRescueEnds(t *testing.T) {
-	v := play(script{"a check", func(e *env) {
-		e.hasObjectStore, e.config.MinISR = true, 1
-		e.boot(2, 1, cluster.Setting("remote.log.manager.task.interval.ms", 20), cluster.Setting("log.retention.check.interval.ms", 20))
-		e.create(topic, 1, 1, 2)
-		e.configure(topic, "remote.storage.enable", "true")
-		e.configure(topic, "segment.bytes", "1024")
-		for i := range 6 {
-			if i == 3 {
-				e.await("the follower stops", beginShutdown(e.Machine(2)))
-			}
+// outrunFollower stops node 2 with three of six records, and has its leader delete more than those from its disk.
+func (e *env) outrunFollower() {
+	e.hasObjectStore, e.config.MinISR = true, 1
+	e.boot(2, 1, cluster.Setting("remote.log.manager.task.interval.ms", 20), cluster.Setting("log.retention.check.interval.ms", 20))
+	e.create(topic, 1, 1, 2)
+	e.configure(topic, "remote.storage.enable", "true")
+	e.configure(topic, "segment.bytes", "1024")
+	for i := range 6 {
+		if i == 3 {
+			e.await("the follower stops", beginShutdown(e.Machine(2)))
+		}
+		e.produce(acksAll, message{valueBytes: 600})
+	}
+	e.configure(topic, "local.retention.bytes", "0")
+	e.await("the leader deletes local records", func() bool { return e.replica(1).View.Start() > 3 })
+}
+
+// New records have no copy in the store, so they need the second replica more than the uploaded ones do.
+func TestOnlyFollowerRejoinsWhileTheStoreIsDown(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.outrunFollower()
+		e.Objects.Faults.OutageUntil = time.Hour
+		e.start(2)
+		e.await("the follower rejoins", func() bool { return e.inSync(2) })
+		e.Objects.Faults.OutageUntil = 0
+	})
+}
+
+// Without that state, the follower would store a retry again once it leads.
+func TestFollowerThatIsOutrunTwiceGetsTheProducersEachTime(t *testing.T) {
+	mustPlay(t, func(e *env) {
+		e.outrunFollower()
+		e.start(2)
+		e.settle()
+		unblock := e.block(2, 1)
+		e.await("the follower leaves the ISR", func() bool { return !e.inSync(2) })
+		e.request(1, kafka.ProduceRequest(firstPartition, e.sequencedBatch(record.Producer{ID: 7}, 1), waitLimit))
+		for range 4 {
 			e.produce(acksAll, message{valueBytes: 600})
 		}
-		e.configure(topic, "local.retention.bytes", "0")
-		e.await("the leader deletes local records", func() bool { return e.replica(1).View.Start() > 3 })
+		e.await("the leader deletes the producer's batch", func() bool { return e.replica(1).View.Start() > 6 })
+		unblock()
+		e.settle()
+		describe := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{0}}}}
+		producers := e.request(2, describe).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ActiveProducers
+		e.requireEqual("the follower's number of producers", len(producers), 1)
+	})
+}
+
+func TestFollowerFetchesAsSoonAsItsRescueEnds(t *testing.T) {
+	v := play(script{"a check", func(e *env) {
+		e.outrunFollower()
 		e.start(2)
 		e.await("the follower serves", e.Machine(2).Serving)
 		took := e.await("the follower catches up", func() bool { return e.replica(2).LogEnd == 6 })

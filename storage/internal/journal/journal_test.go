@@ -158,6 +158,27 @@ func TestMissingFileIsDamage(t *testing.T) {
 
 // TestEmptiedDirectoryIsDamage is about a journal of which a clean mark says that
 // it held something: it must not be begun anew.
+// The last file is from a copy of the journal that has forked. Its groups must not be taken for a torn tail.
+func TestFileThatDoesNotContinueItsPredecessorIsDamage(t *testing.T) {
+	const file2 = "j/00000000000000000002.journal"
+	rotatedAfter := func(groups int) simdisk.Contents {
+		d := newDisk(t)
+		j, _ := open(t, d, small, From{})
+		for range groups {
+			must(t, j.put("x"))
+		}
+		must(t, j.Rotate())
+		must(t, j.put("last"))
+		must(t, j.Sync())
+		return d.Contents()
+	}
+	files := rotatedAfter(2)
+	files[file2] = rotatedAfter(1)[file2]
+	if _, got, err := tryOpen(simdisk.New().Restore(files), small, From{}); damageAt(err) != file2+" at 0" {
+		t.Errorf("records %q, error %v", got, err)
+	}
+}
+
 func TestEmptiedDirectoryIsDamage(t *testing.T) {
 	d := newDisk(t)
 	if _, _, err := tryOpen(d, small, From{Durable: 3, Exact: true}); damageAt(err) != "j/00000000000000000001.journal at 0" {

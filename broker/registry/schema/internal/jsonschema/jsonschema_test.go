@@ -133,6 +133,7 @@ func TestImports(t *testing.T) {
 		{`{'$id':'https://shop.invalid/a/b','allOf':[{'$ref':'count'}]}`, []string{"https://shop.invalid/a/count", count}},
 		{`{'$id':'https://shop.invalid/a/b','allOf':[{'$ref':'../count.json'}]}`, []string{"../count.json", count}},
 		{`{'$id':'urn:shop:order','allOf':[{'$ref':'count.json'}]}`, []string{"count.json", count}},
+		{`{'$id':'urn:shop:order','allOf':[{'$ref':'#/definitions/c'}],'definitions':{'c':{'$ref':'count.json'}}}`, []string{"count.json", count}},
 		{`{'$ref':'lib/outer.json'}`, []string{"count.json", count, "lib/outer.json", `{'$ref':'count.json'}`}},
 	} {
 		s := mustParse(t, test.text, test.imports...)
