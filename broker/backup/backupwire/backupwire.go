@@ -89,7 +89,7 @@ func int32Of(tags *kmsg.Tags, key uint32) (n int32, ok bool) {
 }
 
 // SetShard directs a ListGroups or ListTransactions request to one shard, that is, one partition of the coordinator's
-// topic. Unlike the usual response, that of one shard is linearizable.
+// topic. Unlike the usual response, that of one shard is linearizable. ListTransactions also needs SetPause.
 func SetShard(tags *kmsg.Tags, index int32) { setInt32(tags, shardTag, index) }
 
 // ShardOf returns what SetShard has stored, or -1 if that is malformed.
@@ -100,7 +100,7 @@ func ShardOf(tags *kmsg.Tags) (index int32, ok bool) { return int32Of(tags, shar
 // backup pauses commits while it chooses its end offsets, so that they do not split a committed transaction.
 func SetPause(tags *kmsg.Tags, millis int32) { setInt32(tags, pauseTag, millis) }
 
-// PauseOf returns what SetPause has stored, or -1 if that is malformed.
+// PauseOf returns what SetPause has stored, or -1 if that is missing or malformed.
 func PauseOf(tags *kmsg.Tags) (millis int32, ok bool) { return int32Of(tags, pauseTag) }
 
 // Commits describes the commits of one shard of the transaction coordinator. If two responses have the same Commits,

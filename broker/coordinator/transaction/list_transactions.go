@@ -19,8 +19,8 @@ type listResponse = kmsg.ListTransactionsResponse
 
 func init() {
 	// listTransactions answers an ordinary request from all of this node's shards. A backup names one shard in a tagged
-	// field, and its request goes to listShard in pause.go.
-	register((*shard).listShard, coordination.Routing[*kmsg.ListTransactionsRequest, *listResponse]{
+	// field, and its request goes to pauseCommits in pause.go.
+	register((*shard).pauseCommits, coordination.Routing[*kmsg.ListTransactionsRequest, *listResponse]{
 		All: listTransactions,
 		Merge: func(whole, part *listResponse) {
 			whole.TransactionStates = append(whole.TransactionStates, part.TransactionStates...)

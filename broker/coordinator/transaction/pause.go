@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/backup/backupwire"
-	"github.com/pawlbroker/pawl/broker/internal/component"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/wire"
 	"github.com/pawlbroker/pawl/internal/assert"
@@ -20,18 +19,11 @@ import (
 
 var errCommitsPaused = fmt.Errorf("%w: commits are paused for a backup", wire.ErrConcurrentTransactions)
 
-// listShard serves a ListTransactions request that names this shard. If a tagged field asks for a pause, it pauses
-// commits for that long, and returns the shard's Commits instead of a list.
-func (s *shard) listShard(_ *wire.Request, req *kmsg.ListTransactionsRequest, at eventTime, _ *effects) (*kmsg.ListTransactionsResponse, error) {
-	millis, pauses := backupwire.PauseOf(&req.UnknownTags)
-	switch {
-	case !pauses:
-		resp, list := listTransactions(req, at)
-		if list != nil {
-			list(s, new(component.Sweep), nil, resp)
-		}
-		return resp, nil
-	case millis < 0 || millis > backupwire.MaxPauseMillis:
+// pauseCommits serves a ListTransactions request that names this shard. It pauses commits for the time in a tagged field,
+// and returns the shard's Commits instead of a list.
+func (s *shard) pauseCommits(_ *wire.Request, req *kmsg.ListTransactionsRequest, at eventTime, _ *effects) (*kmsg.ListTransactionsResponse, error) {
+	millis, _ := backupwire.PauseOf(&req.UnknownTags) // -1 if it is missing
+	if millis < 0 || millis > backupwire.MaxPauseMillis {
 		return nil, metadata.ErrInvalidRequest
 	}
 	s.pausedUntil = at.Now.Add(time.Duration(millis) * time.Millisecond)

@@ -25,3 +25,19 @@ func TestPauseOfCommitsIsBounded(t *testing.T) {
 		}
 	}
 }
+
+// Only the pause needs ALTER on the cluster, so a request without one must not end it.
+func TestRequestWithoutAPauseLeavesCommitsPaused(t *testing.T) {
+	h := newHarness(t)
+	for _, pauses := range []bool{true, false} {
+		req := kmsg.NewPtrListTransactionsRequest()
+		backupwire.SetShard(&req.UnknownTags, 0)
+		if pauses {
+			backupwire.SetPause(&req.UnknownTags, backupwire.MaxPauseMillis)
+		}
+		h.request(req, func(kmsg.Response) {})
+	}
+	if h.commitOne("x"); len(h.calls) > 0 {
+		t.Error("a transaction commits")
+	}
+}
