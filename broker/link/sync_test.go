@@ -277,6 +277,24 @@ func TestUnselectedTopicGetsNeitherAMirrorNorACLs(t *testing.T) {
 	}
 }
 
+// A copied pattern that covered such an id would let the source's users fence this cluster's own producers.
+func TestOwnTransactionalIDsComeFromEveryCoordinator(t *testing.T) {
+	s := scriptedSyncer(nil, func(node int32, _ kmsg.Request, resp kmsg.Response) {
+		resp.(*kmsg.ListTransactionsResponse).TransactionStates = []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: fmt.Sprint("id", node)}}
+	})
+	records := []metadata.Record{&metadata.AddTopic{ID: metadata.TopicID{1}, Name: "own"}, &metadata.AddTopic{ID: metadata.TopicID{2}, Name: metadata.TransactionState}}
+	for i, leader := range []metadata.NodeID{2, 1, 2} {
+		replicas := []metadata.NodeID{leader}
+		records = append(records, &metadata.Partition{Topic: metadata.TopicID{2}, Index: int32(i), Replicas: replicas, ISR: replicas, Leader: leader})
+	}
+	s.image = imageOf(t, records...)
+	scope := s.topicScope()
+	err := s.access.addOwnIDs(&scope, []metadata.ACL{{ResourcePattern: metadata.ResourcePattern{Resource: kmsg.ACLResourceTypeTransactionalId}}})
+	if got := scope.own[kmsg.ACLResourceTypeTransactionalId]; err != nil || !slices.Equal(got, []string{"id1", "id2"}) {
+		t.Errorf("the own ids are %v: %v", got, err)
+	}
+}
+
 // A mirror that began after the final round would stay read-only behind a promotion.
 func TestRoundForSomeTopicsAddsNoMirror(t *testing.T) {
 	s := scriptedSyncer(nil, nil)

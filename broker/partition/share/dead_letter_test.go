@@ -3,8 +3,12 @@ package share
 import (
 	"bytes"
 	"maps"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/pawlbroker/pawl/broker/coordinator/sharestate"
 	"github.com/pawlbroker/pawl/broker/metadata"
@@ -162,4 +166,17 @@ func TestRemindersLeaveNoLoadInProgress(t *testing.T) {
 	}
 	h.fetch("a", 10) // keeps the partition loaded
 	remindTwice()
+}
+
+// The error reaches logs and health, whose readers may not be allowed to read the topic.
+func TestErrorOfAnInvalidDeadLetterQuotesNoRecord(t *testing.T) {
+	const message = "the value 4711 is no string"
+	writer := deadLetterWriter{m: &Manager{}}
+	for code, isQuoted := range map[int16]bool{kerr.InvalidRecord.Code: false, kerr.NotEnoughReplicas.Code: true} {
+		result := kmsg.ProduceResponseTopicPartition{ErrorCode: code, ErrorMessage: new(message)}
+		resp := &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{Partitions: []kmsg.ProduceResponseTopicPartition{result}}}}
+		if err := writer.produceError(resp, &metadata.Topic{Name: "dlq.g"}); strings.Contains(err.Error(), message) != isQuoted {
+			t.Errorf("error code %d gives %q", code, err)
+		}
+	}
 }
