@@ -229,36 +229,6 @@ func TestRescueWaitsWhileTheStoreResponds(t *testing.T) {
 	}
 }
 
-// The follower's log starts within one object and ends within another, and it is about to drop all of it.
-func TestRescueUploadsItsPartOfALostObject(t *testing.T) {
-	for name, isLost := range map[string]func(remotelog.ID) bool{"data": isData, "all": func(remotelog.ID) bool { return true }} {
-		h := newHarness(t)
-		h.setConfig("local.retention.bytes", "-1")
-		h.append(100)
-		h.settle()
-		for _, key := range h.keysOf(isLost) {
-			h.store.Set(key, nil)
-		}
-		local, _ := h.localLog(testLog, 0, h.now)
-		local.Start, local.LastStable = 2, 43
-		plan := h.manager.newRepairPlan(h.remote(), 0, local)
-		plan.dataOnly = true
-		_, err := plan.Run(h.store)
-		h.must(err)
-
-		var uploaded []record.Batch
-		for _, key := range h.keysOf(isData) {
-			data, _ := h.store.Peek(key)
-			contents, err := remotelog.Parse(data)
-			h.must(err)
-			uploaded = append(uploaded, contents.Batches...)
-		}
-		if want := h.batches[2:43]; !slices.EqualFunc(uploaded, want, slices.Equal) {
-			t.Errorf("%s objects are lost: %d batches are uploaded, want %d", name, len(uploaded), len(want))
-		}
-	}
-}
-
 func TestRescuesDoNotPileUpDuringAnOutage(t *testing.T) {
 	h := newHarness(t)
 	h.setConfig("local.retention.bytes", "-1")

@@ -24,6 +24,9 @@ type repairPlan struct {
 	skip    Range        // where lost records are replaced by gaps
 	// dataOnly is for a follower, which writes no manifests because it cannot commit them.
 	dataOnly bool
+	// savesParts is for a follower whose log cannot have diverged. It is about to drop its records, so it also uploads those
+	// that are only a part of an object.
+	savesParts bool
 }
 
 type repairResult struct {
@@ -206,13 +209,16 @@ func (r *repairRun) check(o remotelog.Object) error {
 	return err
 }
 
-// rewrite replaces an unreadable data object from the disk, and by gaps where the operator has allowed that. With dataOnly,
+// rewrite replaces an unreadable data object from the disk, and by gaps where the operator has allowed that. With savesParts,
 // the result may cover only a part of it.
 func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelog.Object) {
 	unchanged, from := []remotelog.Object{o}, max(o.Base, r.log.Start)
 	local := Range{min(max(from, r.upload.from), o.Next), min(r.upload.limit, o.Next)}
 	switch {
-	case r.dataOnly && local.From < local.To: // a follower is about to drop its part, so it cannot wait for the rest
+	case r.savesParts && local.From < local.To && local != (Range{from, o.Next}):
+		if r.hasUploaded(local) {
+			return unchanged
+		}
 		from = local.From
 	case local.To < o.Next:
 		local = Range{o.Next, o.Next}
@@ -231,18 +237,28 @@ func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelo
 	}
 	upload := r.upload
 	upload.limit, upload.appendTime, upload.maxBytes = local.To, o.Newest, max(upload.maxBytes, o.Bytes)
+	upload.spansSegments = o.Nonce != 0 // restoreData recognizes only a single replacement
 	for upload.from = local.From; upload.from < local.To && r.err == nil; upload.from = written[len(written)-1].Next {
 		data, err := upload.read()
 		if err == nil && data.Batches[0].BaseOffset() < upload.from && upload.from > r.log.Start {
 			err = fmt.Errorf("offset %d is within a local batch", upload.from)
 		}
 		if err != nil {
-			r.err = fmt.Errorf("%v, and its local copy cannot be read: %w", cause, err)
+			if !r.dataOnly { // a follower must go on to its other last copies
+				r.err = fmt.Errorf("%v, and its local copy cannot be read: %w", cause, err)
+			}
 			return unchanged
 		}
 		written = append(written, r.put(data))
 	}
 	return written
+}
+
+// hasUploaded reports whether an earlier attempt in this leader epoch has stored a part of an object.
+func (r *repairRun) hasUploaded(part Range) bool {
+	return slices.ContainsFunc(r.stored.Within(r.log.Generation, 0, part.From, part.To), func(id remotelog.ID) bool {
+		return id.Epoch == r.upload.id.Epoch && Range{id.Base, id.Next} == part
+	})
 }
 
 func (r *repairRun) noteLost(lost Range, cause error) {

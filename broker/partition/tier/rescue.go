@@ -3,6 +3,7 @@ package tier
 import (
 	"slices"
 
+	"github.com/pawlbroker/pawl/broker/controller/epochgap"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -11,7 +12,7 @@ import (
 // A leader checks the store before it deletes local records, and its followers rely on that. A replica that was away,
 // or whose new leader never had the records, cannot. Before it drops them it runs a rescue: it checks the store itself,
 // and uploads the records of the missing objects, and of the corrupt ones if a replica has skipped them.
-// The leader's repair finds those by their keys. A part of an object may not suffice for that, and is then kept and reported.
+// The leader's repair finds those by their keys. It adopts a part of an object only below a lost manifest.
 
 // Rescue starts a rescue of a replica's committed records. Out.Rescued reports its end. A failure of the store ends it
 // too, since replication must go on, and is reported in Output.Unseen. It reports false if there is nothing to wait for.
@@ -20,14 +21,23 @@ func (m *Manager) Rescue(log *metadata.RemoteLog, epoch record.LeaderEpoch, loca
 	if !m.settings.hasStore || from >= min(log.End(), local.View.End()) { // after a crash, the high watermark may be far behind
 		return false
 	}
-	plan := m.newRepairPlan(log, epoch, local)
-	plan.dataOnly = true
-	if from < log.Skipped.Below { // no retention has asked for the removal of these records
-		plan.verify = Range{from, log.Skipped.Below}
-	}
-	check := &rescueCheck{presenceTask: presenceTask{log: log, from: from}, plan: plan}
+	check := &rescueCheck{presenceTask: presenceTask{log: log, from: from}, plan: m.newRescuePlan(log, epoch, local)}
 	m.newRescues, m.hasWork = append(m.newRescues, check), true
 	return true
+}
+
+func (m *Manager) newRescuePlan(log *metadata.RemoteLog, epoch record.LeaderEpoch, local LocalLog) repairPlan {
+	plan := m.newRepairPlan(log, epoch, local)
+	plan.dataOnly = true
+	if from := max(local.Start, log.Start); from < log.Skipped.Below { // no retention has asked for the removal of these records
+		plan.verify = Range{from, log.Skipped.Below}
+	}
+	// Below a lost manifest, the leader could not tell a part with records that an election has given up from the true ones.
+	if state, ok := m.image.Partition(log.Topic, log.Index); ok {
+		last := epochOf(local.View.Epochs(), plan.upload.limit-1)
+		plan.savesParts = last >= max(state.UncleanEpoch, state.UnverifiedEpoch) && !epochgap.Between(last, epoch)
+	}
+	return plan
 }
 
 // advanceRescues starts the new checks, and stops waiting for those that the store does not respond to. Until

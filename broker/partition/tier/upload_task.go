@@ -30,6 +30,7 @@ type uploadTask struct {
 	aborted              storage.AbortIndex
 	producers            *producer.State // covers at least the records below limit
 	appendTime           record.Timestamp
+	spansSegments        bool // the object reaches limit, whatever maxBytes and the local segments
 
 	dir    int
 	urgent bool
@@ -89,12 +90,17 @@ func (b yieldingBody) ReadAt(p []byte, pos int64) (int, error) {
 // read returns the object's contents: its batches, their aborted transactions, and the producer state at their end.
 func (t *uploadTask) read() (remotelog.Data, error) {
 	d := remotelog.Data{AppendTime: t.appendTime}
-	region, err := t.view.Read(t.from, t.limit, t.maxBytes)
-	if err != nil {
-		return d, err
-	}
-	if d.Batches, err = t.readBatches(region); err != nil {
-		return d, err
+	next := t.from
+	for next == t.from || t.spansSegments && next < t.limit {
+		region, err := t.view.Read(next, t.limit, t.maxBytes)
+		if err != nil {
+			return d, err
+		}
+		batches, err := t.readBatches(region, next)
+		if err != nil {
+			return d, err
+		}
+		d.Batches, next = append(d.Batches, batches...), batches[len(batches)-1].NextOffset()
 	}
 	// A gap batch stands for offsets that compaction has removed. Replicas merge those batches differently, so an
 	// object from an earlier leader may end inside this replica's gap batch. Keep only the rest of the gap.
@@ -102,7 +108,6 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 		assert.Reached("tier: upload starts within a gap")
 		d.Batches[0] = record.Gap(t.from, first.NextOffset(), first.LeaderEpoch())
 	}
-	next := d.Batches[len(d.Batches)-1].NextOffset()
 	aborted, err := t.view.Aborted(t.aborted, t.from, next)
 	if err != nil {
 		return d, err
@@ -115,8 +120,8 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 }
 
 // readBatches copies and verifies the batches of a region that starts with t.from.
-func (t *uploadTask) readBatches(region storage.Region) (batches []record.Batch, err error) {
-	from, pos, end := t.from, region.Pos, region.Pos+region.Len
+func (t *uploadTask) readBatches(region storage.Region, from record.Offset) (batches []record.Batch, err error) {
+	pos, end := region.Pos, region.Pos+region.Len
 	for len(batches) == 0 || pos < end {
 		step, err := t.view.ReadBatches(from, min(end-pos, readStepBytes))
 		if err != nil {

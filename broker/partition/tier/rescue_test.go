@@ -1,0 +1,120 @@
+package tier
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
+	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/sim/simdisk"
+	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
+)
+
+func isAny(remotelog.ID) bool { return true }
+
+// newHarnessWithLoss returns a leader that has uploaded 100 records and dropped its own copies. The store has then lost objects.
+func newHarnessWithLoss(t *testing.T, isLost func(remotelog.ID) bool) *harness {
+	h := newHarness(t)
+	h.append(100)
+	h.settle()
+	for _, key := range h.keysOf(isLost) {
+		h.store.Set(key, nil)
+	}
+	return h
+}
+
+// rescue runs the uploads of a follower whose log has the batches from start on, in smaller segments than the leader's.
+func (h *harness) rescue(s objstore.Store, batches []record.Batch, start record.Offset) error {
+	disk, _, err := storage.Open(simdisk.New(), storage.DefaultConfig())
+	h.must(err)
+	local, _ := h.localLog(testLog, 0, h.now)
+	for _, b := range batches {
+		local.View = disk.Commit([]storage.Write{{Log: testLog, Batches: []record.Batch{b}, SegmentBytes: 150, AppendTime: record.NoTimestamp}})[0].View
+	}
+	local.Start, local.LastStable = start, local.View.End()
+	plan := h.manager.newRescuePlan(h.remote(), h.partition().LeaderEpoch, local)
+	_, err = plan.Run(s)
+	return err
+}
+
+// wantUploaded requires that the data objects have exactly these batches, once each.
+func (h *harness) wantUploaded(want []record.Batch) {
+	h.t.Helper()
+	var uploaded []record.Batch
+	for _, key := range h.keysOf(isData) {
+		data, _ := h.store.Peek(key)
+		contents, err := remotelog.Parse(data)
+		h.must(err)
+		uploaded = append(uploaded, contents.Batches...)
+	}
+	if !slices.EqualFunc(uploaded, want, slices.Equal) {
+		h.t.Errorf("the store has %d batches, want %d", len(uploaded), len(want))
+	}
+}
+
+// The follower's log starts within one object and ends within another.
+func TestRescueUploadsItsPartOfALostObject(t *testing.T) {
+	for _, isLost := range []func(remotelog.ID) bool{isData, isAny} {
+		h := newHarnessWithLoss(t, isLost)
+		h.must(h.rescue(h.store, h.batches[:43], 2))
+		h.wantUploaded(h.batches[2:43])
+	}
+}
+
+func TestLeaderAdoptsAnObjectThatAFollowerHadInSeveralSegments(t *testing.T) {
+	h := newHarnessWithLoss(t, func(id remotelog.ID) bool { return isData(id) && id.Base == 0 })
+	h.must(h.rescue(h.store, h.batches, 0))
+	h.advance(20 * time.Second)
+	h.must(h.manager.Problem(testLog))
+	if !slices.Equal(h.read(0), h.batches[0]) {
+		t.Error("the first record has changed")
+	}
+}
+
+// The leader would adopt that part in place of the true records.
+func TestFollowerThatMayHaveDivergedUploadsNoPart(t *testing.T) {
+	h := newHarnessWithLoss(t, isAny)
+	state := *h.partition()
+	state.Epoch++
+	state.LeaderEpoch++
+	state.UncleanEpoch = state.LeaderEpoch
+	h.apply(&state)
+	h.must(h.rescue(h.store, h.batches[:12], 0))
+	h.wantUploaded(nil)
+}
+
+func TestRescueContinuesAfterACorruptBatch(t *testing.T) {
+	h := newHarnessWithLoss(t, isData)
+	batches := slices.Clone(h.batches[:43])
+	batches[1] = slices.Clone(batches[1])
+	batches[1][len(batches[1])-2] ^= 1
+	h.must(h.rescue(h.store, batches, 1))
+	h.wantUploaded(h.batches[3:43]) // the first object had three batches
+}
+
+// throttledStore fails every put but the first.
+type throttledStore struct {
+	objstore.Store
+	isSpent bool
+}
+
+func (s *throttledStore) Put(key string, body io.ReaderAt, size int64) error {
+	if s.isSpent {
+		return objstore.ErrUnavailable
+	}
+	s.isSpent = true
+	return s.Store.Put(key, body, size)
+}
+
+func TestRepeatedRescueUploadsEachRecordOnce(t *testing.T) {
+	h := newHarnessWithLoss(t, isData)
+	for range 20 {
+		if h.rescue(&throttledStore{Store: h.store}, h.batches[:11], 1) == nil {
+			break
+		}
+	}
+	h.wantUploaded(h.batches[1:11])
+}
