@@ -2,6 +2,7 @@ package tier
 
 import (
 	"cmp"
+	"errors"
 	"log/slog"
 	"slices"
 
@@ -182,10 +183,11 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 				res.Partial = true
 				return res, err
 			}
-			if err != nil { // it has just been deleted or has expired, or may be the intact copy of a corrupt object
-				continue
+			isArchived := errors.Is(err, objstore.ErrArchived) // and so may have any records
+			if err != nil && !isArchived {
+				continue // it has just been deleted or has expired, or may be the intact copy of a corrupt object
 			}
-			differs = !same
+			differs = isArchived || !same
 		}
 		switch {
 		case id.Level == 0 && differs:

@@ -95,6 +95,21 @@ func TestRescueContinuesAfterACorruptBatch(t *testing.T) {
 	h.wantUploaded(h.batches[3:43]) // the first object had three batches
 }
 
+// An earlier repair may have left such an object. Once it is restored, the operator can export the skipped records.
+func TestArchivedCopyOfSkippedRecordsIsReported(t *testing.T) {
+	isFirst := func(id remotelog.ID) bool { return isData(id) && id.Base == 0 }
+	h := newHarnessWithLoss(t, isFirst)
+	h.must(h.rescue(h.store, h.batches, 0))
+	key := h.keysOf(isFirst)[0]
+	h.store.Archived = map[string]bool{key: true}
+	h.advance(20 * time.Second)
+	h.skip(Range{0, 3})
+	h.advance(time.Minute)
+	if kept := h.manager.Kept(testLog); kept != (Kept{1, key}) {
+		t.Errorf("%+v are reported, want %s", kept, key)
+	}
+}
+
 // throttledStore fails every put but the first.
 type throttledStore struct {
 	objstore.Store
