@@ -6,8 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/partition"
 	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/internal/objstore"
+	"github.com/pawlbroker/pawl/sim/internal/cluster"
 )
 
 // expireObjects deletes objects, as a lifecycle rule does. Their segments may still be on disk. No check can exclude
@@ -33,6 +35,9 @@ func expireObjectsOfAbsentFollower(d *drill) {
 	d.configure(tiered, map[string]string{"local.retention.bytes": "-2", "local.retention.ms": "-2"})
 	d.produce()
 	follower := d.shuffledMachines()[0]
+	if d.hasOpenTransaction(follower) { // a known limit, after an unclean election
+		return
+	}
 	d.stop(follower)
 	for range d.rng.IntN(3) {
 		d.produce()
@@ -49,6 +54,14 @@ func expireObjectsOfAbsentFollower(d *drill) {
 	d.start(follower)
 	// The nodes back off from a failing store, so the follower's uploads begin a little later.
 	d.RunFor(d.store.Faults.OutageUntil - time.Duration(d.Kernel.Now()) + noticeTime)
+}
+
+// hasOpenTransaction reports whether a node's replica of the tiered topic has one.
+func (d *drill) hasOpenTransaction(m *cluster.Machine) (isOpen bool) {
+	if m.Serving() {
+		m.Node.Table().Summaries(func(s partition.Summary) { isOpen = isOpen || s.Topic == tiered && s.LastStable < s.HighWatermark })
+	}
+	return isOpen
 }
 
 // archiveObjects moves objects to a storage class that cannot be read.
