@@ -78,8 +78,8 @@ func otherHistories(v *view) (problems []health.Problem) {
 		if replica := &v.Partitions[i]; replica.Remote != nil && replica.Remote.Kept.Objects > 0 {
 			problems = append(problems, advised(health.Problem{
 				Kind: health.ObjectsKept, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
-				Text:  fmt.Sprintf("the store has objects whose records are not in the partition: %d", replica.Remote.Kept.Objects),
-				Cause: "a restore, a clone or an unclean election has left " + replica.Remote.Kept.First,
+				Text:  fmt.Sprintf("the store has objects whose records may not be in the partition: %d", replica.Remote.Kept.Objects),
+				Cause: "a restore, a clone, a repair or an unclean election has left " + replica.Remote.Kept.First,
 			}, advice.New("`pawl dump --records` exports an object, and the node's log has all keys; "+
 				"unless another copy of the cluster needs them, delete them in the store or let them expire with their offsets")))
 		}

@@ -131,7 +131,7 @@ func DefaultRules() []Rule {
 		{Kind: TrashEvicted, Notice: true, Doc: "the trash purged a topic or applied a lowered retention early in the last hour"},
 		{Kind: CorruptionRepaired, Notice: true, Doc: "a node found corruption in the last 10 minutes, and has none left"},
 		{Kind: StoreShared, Notice: true, Doc: "another copy of the cluster has used the object store, so no object is deleted"},
-		{Kind: ObjectsKept, Notice: true, Doc: "the object store has records of another history of the cluster"},
+		{Kind: ObjectsKept, Notice: true, Doc: "the object store may have records that the cluster does not serve"},
 		{Kind: ReplicaTrailing, Notice: true, ForMs: 5 * minute, Doc: "under quorum commit, a replica in the ISR has lacked committed records for 500 ms"},
 		{Kind: DiskLow, Notice: true, ForMs: minute, Threshold: 15, Unit: "percent", Doc: "free disk space is below the threshold"},
 		{Kind: StrayLog, Notice: true, Doc: "a node keeps a log that the metadata does not assign to it"},

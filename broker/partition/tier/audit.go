@@ -116,8 +116,8 @@ type auditResult struct {
 	Garbage []remotelog.ID
 	// Copies maps the key of each duplicate in Garbage to those of the committed objects with its records.
 	Copies map[string][]string
-	// Different has the objects whose records are not those of the log. Kept counts them, and those in Beyond, which
-	// end above the leader's high watermark.
+	// Different has the objects whose records are not those of the log. Kept counts them, archived ones, and those in
+	// Beyond, which end above the leader's high watermark.
 	Different, Beyond []remotelog.ID
 	Kept              Kept
 	// Partial says that the audit has reached one of its limits.
@@ -183,11 +183,13 @@ func (t *auditTask) judge(stored *remotelog.Listing, leaves []remotelog.Object, 
 				res.Partial = true
 				return res, err
 			}
-			isArchived := errors.Is(err, objstore.ErrArchived) // and so may have any records
-			if err != nil && !isArchived {
-				continue // it has just been deleted or has expired, or may be the intact copy of a corrupt object
+			if errors.Is(err, objstore.ErrArchived) { // it may have any records, until it is restored
+				res.Kept.add(stored.Key(id))
 			}
-			differs = isArchived || !same
+			if err != nil { // it has just been deleted or has expired, or may be the intact copy of a corrupt object
+				continue
+			}
+			differs = !same
 		}
 		switch {
 		case id.Level == 0 && differs:

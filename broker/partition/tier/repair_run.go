@@ -178,13 +178,43 @@ func (r *repairRun) restoreData(o remotelog.Object) (restored []remotelog.Object
 		}
 	}
 	for _, c := range found {
-		if c.Nonce == 0 {
-			restored = append(restored, r.rewrite(c, cause)...)
-		} else {
+		if c.Nonce != 0 {
 			restored = append(restored, c)
+		} else if data, ok := r.readFromLarger(c); ok {
+			restored = append(restored, r.put(data))
+		} else {
+			restored = append(restored, r.rewrite(c, cause)...)
 		}
 	}
 	return restored
+}
+
+// readFromLarger returns the records of a placeholder from an object that reaches beyond it. An original does, if the
+// operator puts it back after the leader has adopted a follower's part of it.
+func (r *repairRun) readFromLarger(o remotelog.Object) (data remotelog.Data, ok bool) {
+	from := max(o.Base, r.log.Start)
+	for _, id := range r.stored.Within(o.Generation, 0, o.Next-1, r.log.End()) {
+		if id.Base > from || r.dataOnly || r.err != nil {
+			continue
+		}
+		c, err := r.stored.Read(id)
+		if r.failed(err) || !mayBePartOf(c.Object, o) {
+			continue
+		}
+		data = remotelog.Data{
+			Batches:    slices.DeleteFunc(c.Batches, func(b record.Batch) bool { return b.NextOffset() <= from || b.NextOffset() > o.Next }),
+			Aborted:    slices.DeleteFunc(c.Index.Aborted, func(a remotelog.AbortedTxn) bool { return a.Marker < from || a.First >= o.Next }),
+			AppendTime: c.Object.Newest,
+		}
+		if id.Next == o.Next {
+			data.Producers = c.Producers
+		}
+		n := len(data.Batches)
+		if n > 0 && max(data.Batches[0].BaseOffset(), r.log.Start) == from && data.Batches[n-1].NextOffset() == o.Next {
+			return data, true
+		}
+	}
+	return data, false
 }
 
 // check returns why a data object cannot be read, or nil.
@@ -257,7 +287,11 @@ func (r *repairRun) rewrite(o remotelog.Object, cause error) (written []remotelo
 // hasUploaded reports whether an earlier attempt in this leader epoch has stored a part of an object.
 func (r *repairRun) hasUploaded(part Range) bool {
 	return slices.ContainsFunc(r.stored.Within(r.log.Generation, 0, part.From, part.To), func(id remotelog.ID) bool {
-		return id.Epoch == r.upload.id.Epoch && Range{id.Base, id.Next} == part
+		if id.Epoch != r.upload.id.Epoch || (Range{id.Base, id.Next}) != part {
+			return false
+		}
+		_, err := r.stored.Read(id)
+		return !r.failed(err)
 	})
 }
 

@@ -89,10 +89,10 @@ func TestFollowerThatMayHaveDivergedUploadsNoPart(t *testing.T) {
 func TestRescueContinuesAfterACorruptBatch(t *testing.T) {
 	h := newHarnessWithLoss(t, isData)
 	batches := slices.Clone(h.batches[:43])
-	batches[1] = slices.Clone(batches[1])
-	batches[1][len(batches[1])-2] ^= 1
-	h.must(h.rescue(h.store, batches, 1))
-	h.wantUploaded(h.batches[3:43]) // the first object had three batches
+	batches[2] = slices.Clone(batches[2]) // the last of the first object, and in the follower's second segment
+	batches[2][len(batches[2])-2] ^= 1
+	h.must(h.rescue(h.store, batches, 0))
+	h.wantUploaded(slices.Concat(h.batches[:2], h.batches[3:43]))
 }
 
 // An earlier repair may have left such an object. Once it is restored, the operator can export the skipped records.
@@ -107,6 +107,63 @@ func TestArchivedCopyOfSkippedRecordsIsReported(t *testing.T) {
 	h.advance(time.Minute)
 	if kept := h.manager.Kept(testLog); kept != (Kept{1, key}) {
 		t.Errorf("%+v are reported, want %s", kept, key)
+	}
+}
+
+func TestArchivedDuplicateIsDeletedOnceItIsRestored(t *testing.T) {
+	h := newHarness(t)
+	h.setConfig("local.retention.bytes", "-1")
+	h.append(30)
+	h.settle()
+	h.store.Archived[h.keysOf(isData)[0]] = true
+	h.advance(time.Minute)
+	clear(h.store.Archived)
+	h.advance(time.Minute)
+	if kept := h.manager.Kept(testLog); kept.Objects > 0 {
+		t.Errorf("%+v are still reported", kept)
+	}
+}
+
+func TestObjectsThatArePutBackCompleteAnAdoptedPart(t *testing.T) {
+	h := newHarnessWithLoss(t, func(remotelog.ID) bool { return false })
+	originals := map[string][]byte{}
+	for _, key := range h.keysOf(isAny) {
+		originals[key], _ = h.store.Peek(key)
+		h.store.Set(key, nil)
+	}
+	h.must(h.rescue(h.store, h.batches[:42], 2))
+	h.advance(20 * time.Second)
+	for key, data := range originals {
+		h.store.Set(key, data)
+	}
+	h.advance(time.Minute)
+	h.must(h.manager.Problem(testLog))
+	if _, batches := h.walk(h.remote().Objects); !slices.EqualFunc(batches, h.batches[:h.remote().End()], slices.Equal) {
+		t.Error("the remote log has other records")
+	}
+}
+
+// The gap stands for far more bytes than it has.
+func TestReplacementOfAGapObeysTheSizeOfObjects(t *testing.T) {
+	h := newHarnessWithLoss(t, isAny)
+	h.advance(20 * time.Second)
+	h.skip(Range{0, h.remote().End()})
+	for _, key := range h.keysOf(isData) {
+		h.store.Set(key, nil)
+	}
+	h.must(h.rescue(h.store, h.batches, 0))
+	if wide := h.keysOf(func(id remotelog.ID) bool { return isData(id) && id.Next-id.Base > 10 }); len(wide) > 0 {
+		t.Errorf("too large: %v", wide)
+	}
+}
+
+func TestCorruptObjectIsNotTakenForAnUploadedPart(t *testing.T) {
+	h := newHarnessWithLoss(t, func(id remotelog.ID) bool { return !isData(id) || id.Base == 0 })
+	isSecond := func(id remotelog.ID) bool { return isData(id) && id.Base == 3 }
+	h.store.Set(h.keysOf(isSecond)[0], []byte("truncated"))
+	h.must(h.rescue(h.store, h.batches, 3))
+	if len(h.keysOf(isSecond)) != 2 {
+		t.Error("the follower has not uploaded its copy")
 	}
 }
 

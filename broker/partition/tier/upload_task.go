@@ -30,7 +30,7 @@ type uploadTask struct {
 	aborted              storage.AbortIndex
 	producers            *producer.State // covers at least the records below limit
 	appendTime           record.Timestamp
-	spansSegments        bool // the object reaches limit, whatever maxBytes and the local segments
+	spansSegments        bool // the object does not end with a local segment
 
 	dir    int
 	urgent bool
@@ -90,17 +90,21 @@ func (b yieldingBody) ReadAt(p []byte, pos int64) (int, error) {
 // read returns the object's contents: its batches, their aborted transactions, and the producer state at their end.
 func (t *uploadTask) read() (remotelog.Data, error) {
 	d := remotelog.Data{AppendTime: t.appendTime}
-	next := t.from
-	for next == t.from || t.spansSegments && next < t.limit {
-		region, err := t.view.Read(next, t.limit, t.maxBytes)
-		if err != nil {
+	next, bytesLeft := t.from, t.maxBytes
+	for len(d.Batches) == 0 || t.spansSegments && next < t.limit && bytesLeft > 0 {
+		var batches []record.Batch
+		region, err := t.view.Read(next, t.limit, bytesLeft)
+		if err == nil {
+			batches, err = t.readBatches(region, next)
+		}
+		if err != nil && len(d.Batches) == 0 {
 			return d, err
 		}
-		batches, err := t.readBatches(region, next)
-		if err != nil {
-			return d, err
+		if err != nil { // the next object meets it
+			break
 		}
-		d.Batches, next = append(d.Batches, batches...), batches[len(batches)-1].NextOffset()
+		d.Batches = append(d.Batches, batches...)
+		next, bytesLeft = batches[len(batches)-1].NextOffset(), bytesLeft-region.Len
 	}
 	// A gap batch stands for offsets that compaction has removed. Replicas merge those batches differently, so an
 	// object from an earlier leader may end inside this replica's gap batch. Keep only the rest of the gap.
@@ -119,7 +123,7 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 	return d, nil
 }
 
-// readBatches copies and verifies the batches of a region that starts with t.from.
+// readBatches copies and verifies the batches of a region that starts with from.
 func (t *uploadTask) readBatches(region storage.Region, from record.Offset) (batches []record.Batch, err error) {
 	pos, end := region.Pos, region.Pos+region.Len
 	for len(batches) == 0 || pos < end {
