@@ -3,6 +3,7 @@ package script
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -60,6 +61,33 @@ func fetchAtEdges(e *env) {
 		session.SessionID = fetchInSession(e, session, logs)
 		session.SessionEpoch++
 	}
+	producer := e.connect()
+	for range 5 {
+		writeDuringFetch(e, producer, logs[0], logs[1])
+	}
+}
+
+// writeDuringFetch appends to an idle partition of a new session, while the first fetch may be reading another partition
+// of the topic from disk. That response or the next must have the record.
+func writeDuringFetch(e *env, producer *kafka.Cluster, busy, idle *fetchedLog) {
+	req := kafka.FetchRequest(busy.Partition, record.Offset(busy.start), 1<<20)
+	req.Topics[0].TopicID, req.SessionEpoch, req.MaxWaitMillis = busy.id, 0, 0
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kafka.FetchEntry(idle.Index, record.Offset(idle.end()), 1<<20))
+	idle.timestamps = append(idle.timestamps, 0)
+	produced := e.send(producer, 1, kafka.ProduceRequest(idle.Partition, e.drawBatch(record.Options{}, 0), waitLimit))
+	e.RunFor(time.Duration(e.rng.Int64N(2*e.config.DiskMicros)) * time.Microsecond)
+	first := e.send(e.conns, 1, req)().(*kmsg.FetchResponse)
+	e.requireErrors(produced())
+
+	next := *req
+	next.SessionID, next.SessionEpoch, next.Topics = first.SessionID, 1, nil
+	hasRecord := false
+	for _, t := range slices.Concat(first.Topics, e.request(1, &next).(*kmsg.FetchResponse).Topics) {
+		for _, p := range t.Partitions {
+			hasRecord = hasRecord || p.Partition == idle.Index && len(p.RecordBatches) > 0
+		}
+	}
+	e.require(hasRecord, "a session misses a record that was written during its last fetch")
 }
 
 // change deletes records, or appends some whose timestamps are often equal or out of order.
