@@ -100,7 +100,7 @@ zoo.harm = --checks promises --id $(CI_HARM)
 
 # One seed in 40 has a cluster link, and the first is 186, so a much shorter baseline reaches none of that code.
 mutate: bin/pawlsim ## mutation testing of the lines that have changed since the latest release
-	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 300 --seeds 3 --power-cuts 1 --tests 8 --jobs 1 --time 30m --least 40)
+	@$(call again,bin/pawlsim mutate --since $(LATEST_RELEASE) --baseline-seeds 300 --seeds 3 --power-cuts 1 --tests 8 --jobs 1 --changes 600 --least 40)
 
 maelstrom: build ## run under Maelstrom (MAELSTROM=path to its launcher), or else the built-in harness (TIME=30s SEED=1)
 ifdef MAELSTROM
