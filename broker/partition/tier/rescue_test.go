@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pawlbroker/pawl/broker/controller/epochgap"
+	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/broker/partition/tier/remotelog"
 	"github.com/pawlbroker/pawl/internal/objstore"
 	"github.com/pawlbroker/pawl/sim/simdisk"
@@ -76,14 +78,46 @@ func TestLeaderAdoptsAnObjectThatAFollowerHadInSeveralSegments(t *testing.T) {
 
 // The leader would adopt that part in place of the true records.
 func TestFollowerThatMayHaveDivergedUploadsNoPart(t *testing.T) {
+	for name, miss := range map[string]func(*metadata.Partition){
+		"unclean election":    func(p *metadata.Partition) { p.UncleanEpoch = p.LeaderEpoch },
+		"unverified election": func(p *metadata.Partition) { p.UnverifiedEpoch = p.LeaderEpoch },
+		"recovered quorum":    func(p *metadata.Partition) { p.LeaderEpoch += epochgap.Size },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarnessWithLoss(t, isAny)
+			state := *h.partition()
+			state.Epoch++
+			state.LeaderEpoch++
+			miss(&state)
+			h.apply(&state)
+			h.must(h.rescue(h.store, h.batches[:12], 0))
+			h.wantUploaded(nil)
+		})
+	}
+}
+
+func TestPartOfAnOriginalKeepsItsAbortedTransactions(t *testing.T) {
 	h := newHarnessWithLoss(t, isAny)
-	state := *h.partition()
-	state.Epoch++
-	state.LeaderEpoch++
-	state.UncleanEpoch = state.LeaderEpoch
-	h.apply(&state)
-	h.must(h.rescue(h.store, h.batches[:12], 0))
-	h.wantUploaded(nil)
+	aborted := []remotelog.AbortedTxn{{Producer: 1, First: 0, Marker: 2}, {Producer: 2, First: 3, Marker: 7}, {Producer: 3, First: 8, Marker: 9}}
+	stored, err := listPartition(h.store, h.remote())
+	h.must(err)
+	run := repairRun{repairPlan: repairPlan{log: h.remote(), upload: uploadTask{id: remotelog.ID{Nonce: 1}, chunkBytes: 1000}}, stored: stored}
+	original := run.put(remotelog.Data{Batches: h.batches[:10], Aborted: aborted, Producers: []byte("at 10")})
+	run.stored, err = listPartition(h.store, h.remote())
+	h.must(err)
+	for _, c := range []struct {
+		part      Range
+		aborted   []remotelog.AbortedTxn
+		producers string
+	}{{Range{0, 4}, aborted[:2], ""}, {Range{5, 10}, aborted[1:], "at 10"}} {
+		data, _ := run.readFromLarger(placeholder(original, 0, c.part.From, c.part.To))
+		if !slices.Equal(data.Aborted, c.aborted) {
+			t.Errorf("%v has the aborted transactions %v, want %v", c.part, data.Aborted, c.aborted)
+		}
+		if string(data.Producers) != c.producers {
+			t.Errorf("%v has the producer state %q, want %q", c.part, data.Producers, c.producers)
+		}
+	}
 }
 
 func TestRescueContinuesAfterACorruptBatch(t *testing.T) {
