@@ -80,7 +80,7 @@ func otherHistories(v *view) (problems []health.Problem) {
 				Kind: health.ObjectsKept, Resource: health.Resource{Node: new(int32(v.Node)), Topic: replica.Topic, Partition: new(replica.Index)},
 				Text:  fmt.Sprintf("the store has objects whose records may not be in the partition: %d", replica.Remote.Kept.Objects),
 				Cause: "a restore, a clone, a repair or an unclean election has left " + replica.Remote.Kept.First,
-			}, advice.New("`pawl dump --records` exports an object, and the node's log has all keys; "+
+			}, advice.New("`pawl dump --records` exports an object, and the node's log has all keys, except for archived objects; "+
 				"unless another copy of the cluster needs them, delete them in the store or let them expire with their offsets")))
 		}
 	}

@@ -189,8 +189,8 @@ func (r *repairRun) restoreData(o remotelog.Object) (restored []remotelog.Object
 	return restored
 }
 
-// readFromLarger returns the records of a placeholder from an object that reaches beyond it. An original does, if the
-// operator puts it back after the leader has adopted a follower's part of it.
+// readFromLarger returns the records of a placeholder from an object that reaches beyond it. Such an object exists if
+// the operator puts the original back after the leader has adopted a follower's part of it.
 func (r *repairRun) readFromLarger(o remotelog.Object) (data remotelog.Data, ok bool) {
 	from := max(o.Base, r.log.Start)
 	for _, id := range r.stored.Within(o.Generation, 0, o.Next-1, r.log.End()) {

@@ -30,7 +30,7 @@ type uploadTask struct {
 	aborted              storage.AbortIndex
 	producers            *producer.State // covers at least the records below limit
 	appendTime           record.Timestamp
-	spansSegments        bool // the object does not end with a local segment
+	spansSegments        bool // one object may have the batches of several segments, up to maxBytes
 
 	dir    int
 	urgent bool
@@ -100,7 +100,7 @@ func (t *uploadTask) read() (remotelog.Data, error) {
 		if err != nil && len(d.Batches) == 0 {
 			return d, err
 		}
-		if err != nil { // the next object meets it
+		if err != nil { // keep the intact batches; the read for the next object reports the error
 			break
 		}
 		d.Batches = append(d.Batches, batches...)
