@@ -113,7 +113,7 @@ func TestSuite(t *testing.T) {
 	})
 
 	t.Run("a disturbed round is repeated and then dropped", func(t *testing.T) {
-		o := tiny(t, pawl, "--rows=single", "--modes=unsynced", "--rounds=2", "--disk=false")
+		o := tiny(t, pawl, "--rows=single", "--systems=pawl", "--modes=unsynced", "--rounds=2", "--disk=false")
 		o.readMachineUsage = stealing(results.MaxAttempts + 1)
 		set := mustRun(t, o)
 		if f := set.Figure("single", results.Contender{System: results.Pawl}, results.RecordsPerSecond); f.Rounds != 1 {
@@ -146,7 +146,7 @@ func TestSuite(t *testing.T) {
 	})
 
 	t.Run("missing records fail a cell", func(t *testing.T) {
-		o := tiny(t, pawl, "--rows=single", "--modes=synced", "--disk=false")
+		o := tiny(t, pawl, "--rows=single", "--systems=pawl", "--modes=synced", "--disk=false")
 		o.rows[0].drive = overcount
 		if failed := mustRun(t, o).Failures(); len(failed) != 1 || !strings.Contains(failed[0].Error, "2 records were acknowledged") {
 			t.Errorf("failures: %+v", failed)

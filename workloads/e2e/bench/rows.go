@@ -156,12 +156,12 @@ func allRows() []row {
 	const keyed, unkeyed = true, false // whether franzProduce gives the records keys
 	var (
 		bulk = newRow("bulk", "franz-go, 1 KiB records, 8 partitions",
-			franzProduce(1_000_000, unkeyed), allModes, bufferBound)
+			franzProduce(1_000_000, unkeyed), allModes, withNull, bufferBound)
 		keyed16k = newRow("keyed-16k", "franz-go, 1 KiB records keyed over 256 partitions, 16 KiB batches",
-			franzProduce(16<<10, keyed), allModes, bufferBound, partitions(256))
+			franzProduce(16<<10, keyed), allModes, withNull, bufferBound, partitions(256))
 		keyed1m = newRow("keyed-1m", "franz-go, 1 KiB records keyed over 256 partitions, batches of up to 1 MB",
 			franzProduce(1_000_000, keyed), allModes, bufferBound, partitions(256))
-		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, syncBound, inRecords, partitions(1))
+		single  = newRow("single", "franz-go, one record of 100 B at a time", singleProduce, allModes, withNull, syncBound, inRecords, partitions(1))
 		latency = newRow("latency", "franz-go producer and consumer, 1 KiB records at four times --rate",
 			endToEndLatency(4, 3), allModes, noThroughput)
 		sustained  = newRow("sustained", "raw-1m with retention deleting segments", sustainedProduce(bulkLoad), slow, writeBound)
@@ -203,7 +203,7 @@ func allRows() []row {
 		newRow("txn-bulk", "franz-go, one producer, 1 KiB records, a commit every 100 ms",
 			bulkTransactions, syncedMode, bufferBound),
 		newRow("java-produce", "kafka-producer-perf-test with Java's defaults, 1 KiB records, 8 partitions",
-			producerPerf, javaTool, warmsUp, writeBound),
+			producerPerf, javaTool, warmsUp, withNull, writeBound),
 		newRow("java-consume", "kafka-consumer-perf-test, 1 KiB records, 8 partitions",
 			consumerPerf, javaTool, readOnly, prefilled(smallBatchRecords, 1)),
 		newRow("java-latency", "kafka-e2e-latency, one record of 1 KiB at a time",

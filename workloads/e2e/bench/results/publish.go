@@ -58,7 +58,7 @@ func (s *Set) Page() (string, error) {
 	}
 	compare := func(title string, isThroughput bool, metrics func(Row) []Metric) {
 		t := s.comparisonTable(title, isThroughput, metrics)
-		t.keepColumns("row", "mode", "figure", "pawl", "Kafka", "pawl / Kafka")
+		t.keepColumns("row", "mode", "figure", "pawl", "Kafka", "null", "pawl / Kafka", "pawl / null")
 		b.WriteString(t.String())
 	}
 	compare("At fixed rates", false, func(r Row) []Metric {

@@ -9,7 +9,7 @@ import (
 // addRounds adds a row in which pawl takes factor times the CPU time of the others. Its first rounds are disturbed.
 func (s *Set) addRounds(row string, rate, factor float64, disturbed int) *Set {
 	s.addRow(Row{Name: row, Modes: []Mode{Defaults}})
-	for system, cpu := range map[System]float64{Pawl: 60 * factor, Baseline: 60, Kafka: 60} {
+	for system, cpu := range map[System]float64{Pawl: 60 * factor, Baseline: 60, Kafka: 60, Null: 30} {
 		key := seriesKey{row, Defaults.Contender(system)}
 		for round := range MinCleanRounds {
 			sample := Sample{MBPerSecond: rate, CPUSecondsPerGB: cpu, MachineCPUSecondsPerGB: cpu, PeakMiB: 300 + 3*rate}
@@ -31,6 +31,7 @@ func TestOnlyCleanRoundsArePublished(t *testing.T) {
 	}
 	for text, want := range map[string]bool{
 		"no figures: noisy, defaults (4)": true, "| noisy | defaults": false, "2.00 ±0% loses": true, "no clear difference": true, "baseline": false,
+		"| pawl / null |": true, "| 4.00 ±0% |": true,
 	} {
 		if strings.Contains(page, text) != want {
 			t.Errorf("the page has %q: %t\n%s", text, !want, page)
