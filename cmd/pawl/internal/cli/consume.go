@@ -59,7 +59,8 @@ With --timeout, the command also ends when no record arrives for that long. That
 only if --count or --until-end is set, or if a broker rejects the login.
 
 The command warns and continues after a failed connection, a lost group session or commit, and, unless --until-end is set,
-a truncation of the log. It fails if its last commit does, or if a broker denies it access.
+a truncation of the log. It fails if its last commit does, or if a broker denies it access. A member of a consumer group
+also fails if it cannot join at first, or has not joined again when it ends.
 
 With --last N, the command prints the last N records of each partition and exits, unless --follow is given.
 
@@ -212,6 +213,7 @@ func (cc consumeCommand) consumeTopic(ctx context.Context, topic string, f consu
 		maps.DeleteFunc(starts, func(p int32, _ kgo.Offset) bool { return ends[p] == 0 })
 	}
 	var acks acknowledgements
+	var session groupSession
 	switch {
 	case f.share:
 		if err := cc.checkShareGroup(ctx, f.group); err != nil {
@@ -223,6 +225,7 @@ func (cc consumeCommand) consumeTopic(ctx context.Context, topic string, f consu
 		// them.
 		opts = append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(from.Offset),
 			kgo.AutoCommitMarks(), kgo.BlockRebalanceOnPoll())
+		opts = append(opts, session.options()...)
 	default:
 		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts}))
 	}
@@ -242,7 +245,7 @@ func (cc consumeCommand) consumeTopic(ctx context.Context, topic string, f consu
 	p := &printer{
 		console: cc.console, conn: cc.conn, client: client, topic: topic, flags: f, format: parsedFormat, decoder: decoder,
 		endOffsets: ends, nextOffsets: map[int32]int64{}, begun: map[int32]bool{},
-		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, logins: logins,
+		out: bufio.NewWriterSize(out, 64<<10), acks: &acks, session: &session, logins: logins,
 	}
 	for partition := range ends {
 		p.nextOffsets[partition] = starts[partition].EpochOffset().Offset
@@ -252,6 +255,9 @@ func (cc consumeCommand) consumeTopic(ctx context.Context, topic string, f consu
 	}
 	if errors.Is(err, kerr.InconsistentGroupProtocol) {
 		return cmp.Or(cc.checkConsumerGroup(ctx, f.group), err)
+	}
+	if err == nil && session.isLost.Load() {
+		return fmt.Errorf("group %s: the member has lost its session, so records may be unread, or printed but not committed", f.group)
 	}
 	if err == nil && p.malformed > 0 {
 		return fmt.Errorf("topic %s: %s could not be decoded: see the bytes without --decode and --decode-key", topic, plural.Count(p.malformed, "record"))
@@ -338,6 +344,7 @@ type printer struct {
 	unflushed   []consumedRecord  // in a group, the records consumed since out was last flushed
 	acks        *acknowledgements // with --share
 	ackErr      error             // the latest failure of acks
+	session     *groupSession     // only a consumer group changes it
 	logins      *loginHook
 	printed     int64  // records that count toward --count, including the malformed ones
 	malformed   int64  // records that could not be decoded
@@ -445,7 +452,7 @@ func (p *printer) print(ctx context.Context, fetches kgo.Fetches) (done bool, er
 				p.rewindCommit(ctx, loss)
 				rewound[e.Partition] = true
 			}
-		case isRetried(e):
+		case isRetried(e) && (isLoginError(e.Err) || !p.session.neverJoined()):
 			p.logins.warnOfRetry(e.Err)
 		case errors.As(e.Err, new(*kgo.ErrGroupSession)):
 			return false, fmt.Errorf("group %s: %w", p.flags.group, e.Err)

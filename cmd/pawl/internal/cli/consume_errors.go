@@ -29,13 +29,17 @@ func isGroupRejection(err error) bool {
 	return ok && !code.Retriable && !slices.Contains(rejoinErrors, code.Code) || franz.IsUnsupported(err)
 }
 
+// isLoginError reports whether an error is one that loginHook reports, and ends the command for if it lasts.
+func isLoginError(err error) bool {
+	return errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, security.ErrTokenEndpoint)
+}
+
 // isRetried reports whether the client can recover from an error of a poll.
 func isRetried(e kgo.FetchError) bool {
 	if e.Topic == "" { // a whole request has failed
 		return e.Partition < 0 || !isGroupRejection(e.Err)
 	}
 	// A failed connection is reported for each partition whose offset was being looked up.
-	return errors.Is(e.Err, kerr.SaslAuthenticationFailed) || errors.Is(e.Err, security.ErrTokenEndpoint) ||
-		errors.As(e.Err, new(*kgo.ErrFirstReadEOF)) || errors.As(e.Err, new(*net.OpError)) ||
+	return isLoginError(e.Err) || errors.As(e.Err, new(*kgo.ErrFirstReadEOF)) || errors.As(e.Err, new(*net.OpError)) ||
 		errors.As(e.Err, new(*tls.CertificateVerificationError))
 }

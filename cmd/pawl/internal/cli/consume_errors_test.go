@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
@@ -35,7 +36,7 @@ func TestErrorsThatAConsumerSurvives(t *testing.T) {
 		partition(kerr.UnknownTopicID):           false,
 		partition(errors.New("invalid crc")):     false,
 	} {
-		p := &printer{console: &Console{Err: io.Discard}, logins: &loginHook{warnings: io.Discard}}
+		p := &printer{console: &Console{Err: io.Discard}, session: &groupSession{}, logins: &loginHook{warnings: io.Discard}}
 		topics := []kgo.FetchTopic{{Topic: e.Topic, Partitions: []kgo.FetchPartition{{Err: e.Err}}}}
 		if _, err := p.print(t.Context(), kgo.Fetches{{Topics: topics}}); (err == nil) != want {
 			t.Errorf("%+v: got %v, want survival: %t", e, err, want)
@@ -72,6 +73,49 @@ func TestGroupMemberOutlivesARejectedJoin(t *testing.T) {
 		if code, out, stderr := p.run("", strings.Fields("consume t --group g --count 1 "+flags)...); code != ExitOK || out != "a\n" {
 			t.Errorf("%q: exit %d, printed %q and %q", flags, code, out, stderr)
 		}
+	}
+}
+
+// rejectJoins fails every later attempt to join with an error after which the client tries again, and reports each attempt.
+func rejectJoins(c *kfake.Cluster) <-chan struct{} {
+	attempts := make(chan struct{}, 1)
+	c.ControlKey(kmsg.JoinGroup.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		select {
+		case attempts <- struct{}{}:
+		default:
+		}
+		return &kmsg.JoinGroupResponse{Version: req.GetVersion(), ErrorCode: kerr.UnknownServerError.Code}, nil, true
+	})
+	return attempts
+}
+
+func TestMemberThatNeverJoinsFails(t *testing.T) {
+	c, p := fakeTopic(t, "a\n")
+	rejectJoins(c)
+	code, out, stderr := p.run("", strings.Fields("consume t --group g --count 1 --timeout 20s")...)
+	if code != ExitFailure || !strings.Contains(stderr, "pawl consume: topic t: group g: unable to join") {
+		t.Errorf("exit %d, printed %q and %q", code, out, stderr)
+	}
+}
+
+func TestMemberThatEndsWithoutItsSessionFails(t *testing.T) {
+	c, p := fakeTopic(t, "a\n")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	c.ControlKey(kmsg.Heartbeat.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		attempts := rejectJoins(c)
+		go func() {
+			<-attempts
+			interrupt()
+		}()
+		return &kmsg.HeartbeatResponse{Version: req.GetVersion(), ErrorCode: kerr.UnknownServerError.Code}, nil, true
+	})
+	var stderr strings.Builder
+	app := New(strings.NewReader(""), io.Discard, &stderr, func(string) string { return "" })
+	code := app.Execute(ctx, app.Root(), strings.Fields("consume t --group g --brokers "+p.brokers))
+	if code != ExitFailure || !strings.Contains(stderr.String(), "group g: the member has lost its session") {
+		t.Errorf("exit %d, printed %q", code, stderr.String())
 	}
 }
 

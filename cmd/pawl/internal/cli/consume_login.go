@@ -65,7 +65,7 @@ func (h *loginHook) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _ ti
 func (h *loginHook) warnOfRetry(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !errors.Is(err, kerr.SaslAuthenticationFailed) && !errors.Is(err, security.ErrTokenEndpoint) {
+	if !isLoginError(err) {
 		h.warnOfOther.Do(func() { fmt.Fprintf(h.warnings, "warning: a request has failed; retrying: %v\n", err) })
 	}
 }

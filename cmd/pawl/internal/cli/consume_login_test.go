@@ -102,7 +102,7 @@ func TestConsumeOutlivesABriefRejectionOfItsLogin(t *testing.T) {
 
 func TestConsumeWarnsOnceOfAFailedRequest(t *testing.T) {
 	var stderr strings.Builder
-	p := &printer{logins: &loginHook{warnings: &stderr}}
+	p := &printer{session: &groupSession{}, logins: &loginHook{warnings: &stderr}}
 	for range 2 {
 		if _, err := p.print(t.Context(), kgo.NewErrFetch(x509.UnknownAuthorityError{})); err != nil {
 			t.Fatal(err)
