@@ -34,7 +34,8 @@ var (
 	furtherCondition = regexp.MustCompile(`[\s&|,;][\w.]+\s*(?:[<>=~]|!=)`)
 	// arrayIndex matches the subscript in items[0] or items[*].
 	arrayIndex = regexp.MustCompile(`\[[\d*]*\]`)
-	// mistakenTime matches a year, a date such as 20260301, or Unix seconds. No Avro type stores those.
+	// mistakenTime matches a year, a date such as 20260301, or Unix seconds. Beside a date or a timestamp, such an
+	// operand is hardly meant as the stored number.
 	mistakenTime = regexp.MustCompile(`^(?:(?:19|2\d)\d\d(?:\d\d){0,2}|\d{10})$`)
 )
 
@@ -122,9 +123,9 @@ func parseOperand(text string) (string, error) {
 }
 
 // searchedPart returns what a condition on a key or a value examines. A number is compared with the number that an Avro
-// date or time stores, unless it is a mistakenTime. Any other operand is compared with what the page shows.
+// date or time stores. Any other operand is compared with what the page shows.
 func (c *condition) searchedPart() searchedPart {
-	if _, isDecimal := jsontext.ParseDecimal(c.operand); isDecimal && c.operator != "~" && !mistakenTime.MatchString(c.operand) {
+	if _, isDecimal := jsontext.ParseDecimal(c.operand); isDecimal && c.operator != "~" {
 		return searchedPart{serde.Part(c.part), schema.Numeric}
 	}
 	return searchedPart{serde.Part(c.part), schema.Readable}
@@ -175,26 +176,30 @@ func parseFields(data []byte) fields {
 }
 
 // holdsIn reports whether the condition holds for a scalar at its path. In an array any element may match.
-func (c *condition) holdsIn(f fields) bool {
-	return c.holdsAt(f.root, c.path, f.format)
-}
+func (c *condition) holdsIn(f fields) bool { return f.anyAt(f.root, c.path, c.holdsFor) }
 
-// holdsAt evaluates the condition for what path leads to from v.
-func (c *condition) holdsAt(v *jsontext.Value, path []string, format schema.Format) bool {
+// anyAt reports whether a scalar that path leads to from v passes the test.
+func (f fields) anyAt(v *jsontext.Value, path []string, test func(*jsontext.Value) bool) bool {
 	switch {
 	case v.Is(jsontext.Array):
-		return slices.ContainsFunc(v.Items, func(item *jsontext.Value) bool { return c.holdsAt(item, path, format) })
+		return slices.ContainsFunc(v.Items, func(item *jsontext.Value) bool { return f.anyAt(item, path, test) })
 	case !v.Is(jsontext.Object):
-		return len(path) == 0 && c.holdsFor(v)
+		return len(path) == 0 && test(v)
 	case len(path) > 0 && v.Get(path[0]) != nil:
-		return c.holdsAt(v.Get(path[0]), path[1:], format)
-	case len(path) > 0 && format == schema.Protobuf: // the path may name a field as the schema does
+		return f.anyAt(v.Get(path[0]), path[1:], test)
+	case len(path) > 0 && f.format == schema.Protobuf: // the path may name a field as the schema does
 		field := v.Get(protobuf.JSONName(path[0]))
-		return field != nil && c.holdsAt(field, path[1:], format)
-	case format == schema.Avro && len(v.Members) == 1: // the path need not name the branch of a union, which wraps its value
-		return c.holdsAt(v.Members[0].Value, path, format)
+		return field != nil && f.anyAt(field, path[1:], test)
+	case f.format == schema.Avro && len(v.Members) == 1: // the path need not name the branch of a union, which wraps its value
+		return f.anyAt(v.Members[0].Value, path, test)
 	}
 	return false
+}
+
+// hasDate reports whether a scalar is a date or a timestamp.
+func hasDate(scalar *jsontext.Value) bool {
+	_, kind := parseTime(scalar.Text, time.UTC)
+	return kind >= date
 }
 
 // holdsFor compares a scalar with the operand. Null, and a scalar of another type than the operand, have no order.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pawlbroker/pawl/broker/registry/schema"
+	"github.com/pawlbroker/pawl/broker/registry/schema/serde"
+	"github.com/pawlbroker/pawl/storage/codec"
 )
 
 func TestConditions(t *testing.T) {
@@ -78,6 +80,31 @@ func TestOperandsHaveTheFieldsType(t *testing.T) {
 		}
 		c.zone = berlin
 		holds := c.holdsIn(parseFields([]byte(record)))
+		if got := cmp.Or(c.mismatch, strconv.FormatBool(holds)); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestOnlyAFieldWithADateRejectsAMistakenTime(t *testing.T) {
+	notations := map[schema.Notation]string{
+		schema.Readable: `{"millis":"07:00:00","micros":"02:00:00","day":"2026-03-01","at":"2026-03-01T09:00:00Z"}`,
+		schema.Numeric:  `{"millis":25200000,"micros":7200000000,"day":20513,"at":1772355600000}`,
+	}
+	decode := func(_, _ []byte, n schema.Notation) *decoded {
+		return &decoded{Decoded: serde.Decoded{Format: schema.Avro, JSON: []byte(notations[n])}}
+	}
+	e := codec.Entry{Value: []byte{0}}
+	for text, want := range map[string]string{
+		"millis>21600000": "true", "micros>3600000000": "true", "micros<3600000000": "false", "day=20513": "true", "at=1772355600000": "true",
+		"day>2025": "a date", "at>20260301": "a time;", "at>1772355600": "a time;",
+	} {
+		c, err := parseCondition(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := selector{conditions: []*condition{&c}, decode: decode}
+		holds := s.meetsConditions(nil, e, s.searchedParts(e, nil, decode(nil, nil, schema.Readable)))
 		if got := cmp.Or(c.mismatch, strconv.FormatBool(holds)); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}

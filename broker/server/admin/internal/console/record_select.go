@@ -91,6 +91,12 @@ func (s *selector) searchedParts(e codec.Entry, key, value *decoded) map[searche
 // every condition, so that checkConditions can judge each.
 func (s *selector) meetsConditions(a *memory.Allowance, e codec.Entry, parts map[searchedPart]*decoded) bool {
 	parsed := map[searchedPart]fields{} // on first use
+	fieldsIn := func(searched searchedPart) fields {
+		if _, ok := parsed[searched]; !ok {
+			parsed[searched] = fieldsOf(a, dataOf(e, searched.part), parts[searched])
+		}
+		return parsed[searched]
+	}
 	allHold := true
 	for _, c := range s.conditions {
 		c.examined = true
@@ -99,10 +105,13 @@ func (s *selector) meetsConditions(a *memory.Allowance, e codec.Entry, parts map
 			continue
 		}
 		searched := c.searchedPart()
-		if _, ok := parsed[searched]; !ok {
-			parsed[searched] = fieldsOf(a, dataOf(e, searched.part), parts[searched])
+		if mistakenTime.MatchString(c.operand) {
+			readable := searchedPart{searched.part, schema.Readable}
+			if f := fieldsIn(readable); f.anyAt(f.root, c.path, hasDate) {
+				searched = readable // so that the operand does not fit
+			}
 		}
-		allHold = c.holdsIn(parsed[searched]) && allHold
+		allHold = c.holdsIn(fieldsIn(searched)) && allHold
 	}
 	return allHold
 }
