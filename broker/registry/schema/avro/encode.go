@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"time"
 
 	"github.com/pawlbroker/pawl/broker/registry/schema"
 	"github.com/pawlbroker/pawl/broker/registry/schema/jsontext"
@@ -303,6 +304,7 @@ type suitability int
 
 const (
 	unsuited    suitability = iota
+	lastResort              // a date that is written with a time, which a timestamp takes first
 	convertible             // a natural form, a number with a point for an integer, or a string such as "NaN" for a float
 	native                  // as Avro's JSON encoding writes the branch
 )
@@ -316,6 +318,8 @@ func (e *encoder) suitability(branch *node, v *jsontext.Value) suitability {
 		return convertible
 	case v.Kind == jsonKinds[branch.kind]:
 		return native
+	case e.isNatural(branch, v) && branch.logical == dateType && len(v.Text) > len(time.DateOnly):
+		return lastResort
 	case e.isNatural(branch, v), branch.kind.floating() && isNonFinite(v):
 		return convertible
 	}

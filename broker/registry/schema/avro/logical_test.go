@@ -169,6 +169,23 @@ func TestInvalidDecimalTakesNoText(t *testing.T) {
 	}
 }
 
+func TestUnionPrefersATimestampForMidnight(t *testing.T) {
+	for _, c := range []struct {
+		other, input string
+		branch       byte
+	}{
+		{long("timestamp-millis"), `'2026-03-01T00:00:00Z'`, 1},
+		{long("local-timestamp-millis"), `'2026-03-01T00:00:00'`, 1},
+		{long("timestamp-millis"), `'2026-03-01'`, 0},
+		{`'null'`, `'2026-03-01T00:00:00Z'`, 0},
+	} {
+		got, err := mustParse(t, "["+date+","+c.other+"]").In(schema.Numeric).Encode([]byte(q(c.input)), "")
+		if err != nil || got[0] != 2*c.branch { // the index is in zigzag encoding
+			t.Errorf("%s beside %s: got %q, %v; want branch %d", c.input, c.other, got, err, c.branch)
+		}
+	}
+}
+
 func TestAmbiguousValuesAreRejected(t *testing.T) {
 	for _, c := range []struct{ schema, input, want string }{
 		{date, `20260301`, `could be "2026-03-01"`},

@@ -33,8 +33,10 @@ type temporalType struct {
 	layout string
 }
 
+var dateType = &temporalType{"date", kindInt, day, time.DateOnly}
+
 var temporalTypes = []*temporalType{
-	{"date", kindInt, day, time.DateOnly},
+	dateType,
 	{"time-millis", kindInt, time.Millisecond, timeLayout},
 	{"time-micros", kindLong, time.Microsecond, timeLayout},
 	{"timestamp-millis", kindLong, time.Millisecond, timestampLayout},
