@@ -5,7 +5,7 @@ test-packaging: ## test the archives and make install (Linux; needs zip and unzi
 
 IN_PODMAN = -count=1 -v -exec "env PAWL=$(abspath $(or $(PAWL),bin/pawl)) $(1) $(CURDIR)/.ci/with-podman"
 
-test-containers-short: tools/podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that CI runs (PAWL=binary; CONTAINERS holds test flags)
+test-containers-short: tools/podman $(if $(PAWL),,bin/pawl) bin/outages ## the part of test-containers that the nightly run has (PAWL=binary; CONTAINERS holds test flags)
 	$(SYSTEM_TEST) $(call IN_PODMAN) -timeout 30m -tags containers ./systemtest/containers -short $(CONTAINERS)
 
 CONTAINER_DATA = workloads/e2e/systemtest/containers/testdata

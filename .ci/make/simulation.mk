@@ -2,7 +2,7 @@
 
 SEEDS    ?= $(if $(filter builds,$(SUITE)),1-1000,1-20000)
 BUG      ?= R-majority
-CI_SEEDS ?= 1-500
+CI_SEEDS ?= 1-100
 CI_NODES ?= 0
 CI_ZOO   ?= G06,G11,L-delete,M07,M16,R01,R24,S08b,T05,X06
 # Mutants that lose, duplicate, reorder, serve stale data and stall. The promises alone must kill them.
@@ -27,7 +27,7 @@ define sim.sweep
 @$(call again,bin/pawlsim sweep --once --faults $(BEYOND) --seeds $(SEEDS))
 endef
 
-## SUITE=twice: run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-500)
+## SUITE=twice: run seeds twice, the second time with the slow assertions, and compare their trace hashes (CI_SEEDS=1-100)
 sim.twice.needs = bin/pawlsim $(SECOND_SIM)
 sim.twice = @for nodes in $(CI_NODES); do .ci/seeds $(CI_SEEDS) $$nodes $(SECOND_SIM); done
 

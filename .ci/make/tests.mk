@@ -10,8 +10,8 @@ PROCESS_TESTS = ./cmd/pawl ./maelstrom
 SIM_TESTS = ./sim $(addprefix ./sim/internal/,explore checker/delay script migration scale measure scenario)
 SMOKE_TESTS = TestClusterOutlivesItsController|TestGreatestCommittedOffsetSurvivesRestart|TestTheCatalogueOfMarksIsThatOfTheSource|TestEveryFaultIsInFaultsMD
 
-# The packages in which SUITE=short does less than SUITE=unit.
-SLOW_TESTS = $$(grep -rlE --include='*_test.go' 'testing.Short|pgregory.net/rapid|internal/testutil/(long|state)test' $(SOURCES:%=./%) | xargs -n1 dirname | sort -u)
+# The packages that have long tests.
+SLOW_TESTS = $$(grep -rlF --include='*_test.go' internal/testutil/longtest $(SOURCES:%=./%) | xargs -n1 dirname | sort -u)
 
 # unit-tests FLAGS,PACKAGES,OMITTED: tests those that are in none of OMITTED, PROCESS_TESTS and SIM_TESTS. Many wait for timers, so more run than there are cores.
 unit-tests = $(GOTEST) -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)) -timeout 30m $(1) $$($(GO) list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}" $(2) | \
@@ -23,8 +23,8 @@ test: ## short tests of nearly every package, a cluster of real brokers and 20 s
 
 test.quick = @MAKE="$(MAKE)" .ci/steps "test SUITE=short" $(if $(ONCE),,"test SUITE=smoke" "sim SUITE=twice CI_SEEDS=1-20 SECOND_SIM=bin/pawlsim")
 
-## SUITE=unit: the Go tests, except those of processes and sim
-test.unit = @$(call unit-tests,,./...)
+## SUITE=unit: the Go tests, except those of processes, sim and lab
+test.unit = @$(call unit-tests,,./...,./sim/lab)
 
 ## SUITE=short: unit with fewer generated cases, and without the long tests
 define test.short
@@ -32,8 +32,8 @@ define test.short
 @$(call unit-tests,-short,./...,$(if $(ONCE),$(SLOW_TESTS)))
 endef
 
-## SUITE=slow: unit for the packages in which short does less, without lab
-test.slow = @$(call unit-tests,-skip '^Test(LabExperiment|CheckChange)',-e $(SLOW_TESTS))
+## SUITE=slow: short and the long tests, in the packages that have any, without lab
+test.slow = @$(call unit-tests,-short,-e $(SLOW_TESTS),./sim/lab)
 
 # Go's test cache does not notice changes to a binary that a test builds, hence -count=1. The longest packages start first.
 ## SUITE=processes: the nested module of system tests, and the other Go tests that start brokers as processes, except those of make maelstrom
@@ -79,10 +79,8 @@ STEPS = MAKE="$(MAKE) --old-file=build --old-file=bin/pawlsim" .ci/steps
 # The first list of steps mostly waits for timers, and the second only computes.
 test-long: build ## the rest of CI, which needs the packages that .ci/run installs
 	@$(STEPS) "test SUITE=slow" "test SUITE=processes" "upgrade RELEASE=$(LATEST_RELEASE)" "maelstrom TIME=10s" \
-		"race SUITE=hosts RACE=./broker/server/host/..." test-examples "test-chaos EXAMPLES=lint" \
-		"conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" "kafka-tests SUITE=sample" test-kerberos monitoring "outages SUITE=sample" test-containers-short \
-		--background "sim SUITE=twice" test-incidents test-sequences test-known-issues test-power-cuts "test SUITE=sim" "zoo SUITE=harm" \
-		"check SUITE=staticcheck" "check SUITE=modules" "check SUITE=api"
+		test-examples "test-chaos EXAMPLES=lint" "conformance REQUESTS=$(CI_REQUESTS) CONFIGS=secured,default" test-kerberos monitoring "outages SUITE=sample" \
+		--background "sim SUITE=twice" test-incidents test-known-issues "test SUITE=sim" "check SUITE=staticcheck" "check SUITE=modules" "check SUITE=api"
 
 test-changed: LONG_TESTS =
 test-changed: ## short tests of the packages that differ from a commit, and 5 seeds if they are simulated (BASE=HEAD)

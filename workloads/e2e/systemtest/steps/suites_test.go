@@ -48,7 +48,6 @@ var notSteps = map[string]string{
 	"check":                       "vet and check SUITE=staticcheck",
 	"check SUITE=console":         "a part of monitoring",
 	"check SUITE=vulnerabilities": "the CI workflow calls it",
-	"test SUITE=unit":             "test SUITE=short and test SUITE=slow",
 	"test SUITE=fuzz":             "the nightly run takes it in parts",
 	"zoo":                         "the nightly run takes it in parts",
 	"outages":                     "a part of compare-clients",
