@@ -1,6 +1,6 @@
 # Broker 6 restarts with an uncommitted record, and leads after the recovery wait. The others return, but cannot reach it.
 # verdict: fails clients resume
-# seen-in: sequence/1150693057
+# seen-in: sequence/1150693057 sequence/120000123
 zones:
   "a": [1, 4]
   "b": [2, 5]
