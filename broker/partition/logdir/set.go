@@ -231,9 +231,9 @@ func (s *Set) findDir(match func(*Dir) bool) *Dir {
 
 // chooseDirForNewReplica chooses the directory for a new replica, so that each gets replicas in proportion to its free
 // space: it picks the one that would have the most usable bytes per replica, counting the requested ones
-// and the new one. It returns nil until the free space of all has been measured.
+// and the new one. A directory in which planned copies would pause comes after the others. It returns nil until the free space of all has been measured.
 func (s *Set) chooseDirForNewReplica(image metadata.Image) (best *Dir) {
-	var bestShare int64
+	var bestRank, bestShare int64
 	for d := range s.AcceptingReplicas {
 		if !d.Space.HasMeasurement() {
 			return nil
@@ -243,11 +243,14 @@ func (s *Set) chooseDirForNewReplica(image metadata.Image) (best *Dir) {
 			usable = unknownUsableBytes
 		}
 		share := usable / int64(d.Replicas+d.requestedReplicas+1)
+		var rank int64
 		if d.Cordoned(image, s.self) { // it is chosen only if no other is online
-			share = -1
+			rank, share = -2, 0
+		} else if !d.Space.AllowsCopy() {
+			rank = -1
 		}
-		if best == nil || share > bestShare {
-			best, bestShare = d, share
+		if best == nil || rank > bestRank || rank == bestRank && share > bestShare {
+			best, bestRank, bestShare = d, rank, share
 		}
 	}
 	return best

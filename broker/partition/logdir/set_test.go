@@ -48,3 +48,20 @@ func TestOnlyASoleReplicaPrefersALongerLogElsewhere(t *testing.T) {
 		}
 	}
 }
+
+func TestNewReplicaAvoidsADirectoryThatPausesCopies(t *testing.T) {
+	const totalBytes = 1000 << 20 // copies pause at a twentieth of it
+	measured := func(freeBytes int64) *Dir {
+		d := &Dir{}
+		d.Space.EndMeasurement(totalBytes, freeBytes)
+		return d
+	}
+	nearlyFull, fuller, crowded := measured(40<<20), measured(10<<20), measured(500<<20)
+	crowded.Replicas = 1000
+	if NewSet(1, []*Dir{nearlyFull, crowded}).chooseDirForNewReplica(metadata.Image{}) != crowded {
+		t.Error("the directory with room is not chosen")
+	}
+	if NewSet(1, []*Dir{fuller, nearlyFull}).chooseDirForNewReplica(metadata.Image{}) != nearlyFull {
+		t.Error("the fuller of two directories without room is chosen")
+	}
+}
