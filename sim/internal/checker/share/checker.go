@@ -76,14 +76,15 @@ type Checker struct {
 	ordered    []*partition // in the order of their creation
 	sessions   map[sessionKey]*session
 	added      map[Key]bool // created after the group had subscribed to the topic
-	resets     []reset      // the operator's requests to reset or delete offsets
+	policies   map[metadata.TopicID]sourcePolicy
+	resets     []reset // the operator's requests to reset or delete offsets
 }
 
 // New returns a checker that has seen nothing.
 func New(host Host) *Checker {
 	return &Checker{
 		host: host, groups: map[string]*groupSettings{}, partitions: map[Key]*partition{}, sessions: map[sessionKey]*session{},
-		added: map[Key]bool{},
+		added: map[Key]bool{}, policies: map[metadata.TopicID]sourcePolicy{},
 	}
 }
 

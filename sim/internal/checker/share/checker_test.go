@@ -172,6 +172,25 @@ func (f *fixture) release() {
 
 // writeLetter commits a dead letter of offset 0. Without a value it has no key either.
 func (f *fixture) writeLetter(value string, headers ...record.Header) {
+	f.DeadLetterCommitted(newLetter(value, headers...))
+}
+
+// rejectByDefault is like writeLetter, for a default topic and a source that has had each of the settings in turn.
+func (f *fixture) rejectByDefault(settings []metadata.Config, value string, headers ...record.Header) {
+	for _, s := range settings {
+		f.TopicConfigured(testKey.Log.Topic, []metadata.Config{s})
+	}
+	f.reject()
+	f.DefaultLetterCommitted(testKey.Group, newLetter(value, headers...), false)
+}
+
+var (
+	compacted = metadata.Config{Name: "cleanup.policy", Value: "compact,delete"}
+	bounded   = metadata.Config{Name: "retention.bytes", Value: "1000"}
+	unbounded = metadata.Config{Name: "retention.bytes", Value: "-1"}
+)
+
+func newLetter(value string, headers ...record.Header) record.Record {
 	for _, h := range [][2]string{{"topic", "jobs"}, {"partition", "0"}, {"offset", "0"}, {"group", testKey.Group}, {"delivery.count", "1"}, {"message", ""}, {"topic.id", metadata.TopicID(testKey.Log.Topic).String()}} {
 		headers = append(headers, record.Header{Key: letterHeaderPrefix + h[0], Value: []byte(h[1])})
 	}
@@ -182,7 +201,7 @@ func (f *fixture) writeLetter(value string, headers ...record.Header) {
 	}
 	b.Assign(0, 0)
 	letters.Append(b, 0, 0)
-	f.DeadLetterCommitted(letters.Commit(0, 0).Records[0].Record)
+	return letters.Commit(0, 0).Records[0].Record
 }
 
 // rejectWithoutCopy gives offset 0 a value, rejects it, and commits a dead letter with only the broker's headers.
@@ -284,6 +303,11 @@ func TestChecks(t *testing.T) {
 		{"oversized record", func(f *fixture) { f.rejectWithoutCopy(strings.Repeat("ab", MaxLetterBytes)) }, "", ""},
 		{"large record not compressed", func(f *fixture) { f.rejectWithoutCopy(strings.Repeat("a", MaxLetterBytes)) }, CheckLetterCopy, "a dead letter differs"},
 		{"small record not copied", func(f *fixture) { f.rejectWithoutCopy("v") }, CheckLetterCopy, "a dead letter differs"},
+		{"no default copy", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded}, "") }, CheckLetterCopy, "a dead letter differs"},
+		{"no default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded, unbounded}, "") }, "", ""},
+		{"wrong default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded}, "w", jobHeader) }, CheckLetterCopy, "a dead letter differs"},
+		{"default copy of a compacted topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{compacted}, "v", jobHeader) }, CheckLetterPrivacy, "a default dead letter keeps"},
+		{"default copy before compaction", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded, compacted}, "v", jobHeader) }, "", ""},
 		{"reset after a dead letter", func(f *fixture) { f.reject(); f.writeLetter("v", jobHeader); f.reset(1) }, "", ""},
 		{"reset before a dead letter", func(f *fixture) { f.reject(); f.reset(1) }, CheckDeadLetters, "a reset or deletion"},
 

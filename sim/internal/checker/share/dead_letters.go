@@ -29,7 +29,7 @@ func (c *Checker) DeadLetterCommitted(letter record.Record) {
 }
 
 // DefaultLetterCommitted is DeadLetterCommitted for the default topic of a group. In a cluster with an authorizer, the
-// dead letter must reveal no part of its record.
+// dead letter must reveal no part of its record. Nor may that of a compacted topic, since it would outlive a tombstone.
 func (c *Checker) DefaultLetterCommitted(group string, letter record.Record, hasAuthorizer bool) {
 	described, own := splitHeaders(letter)
 	revealsRecord := letter.Key != nil || letter.Value != nil || own != nil
@@ -38,7 +38,11 @@ func (c *Checker) DefaultLetterCommitted(group string, letter record.Record, has
 	}
 	c.host.Count("dead letter in a default topic")
 	c.checkLetter(letter, func(p *partition, offset record.Offset, letter record.Record, own []record.Header) bool {
-		return hasAuthorizer || p.isCopiedBy(offset, letter, own)
+		policy := c.policies[p.Log.Topic]
+		if policy.alwaysCompacted && revealsRecord {
+			c.host.Violate(CheckLetterPrivacy, "a default dead letter keeps a record of a compacted topic: %q", described)
+		}
+		return hasAuthorizer || policy.everLimited && !revealsRecord || p.isCopiedBy(offset, letter, own)
 	})
 }
 
