@@ -183,7 +183,7 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		// directory, preferably one that already has a log.
 		if offline && s.mayReplaceMissingDir(p) {
 			assert.Reached("logdir: replica of a missing directory is refilled")
-			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica(image)))
+			s.requestAssignment(id, cmp.Or(dirWithLog, s.chooseDirForNewReplica(image, false)))
 		}
 	case offline || !assigned.Online(): // the directory has failed; the replica stays closed
 		s.withdrawRequest(id)
@@ -205,7 +205,8 @@ func (s *Set) resolveDir(image metadata.Image, id storage.LogID) *Dir {
 		return assigned
 	default:
 		// The replica is new. It is in the first directory by default, so any other needs a request.
-		d := cmp.Or(s.takePreference(image, id), s.chooseDirForNewReplica(image))
+		_, isPlanned := image.PlannedMove(id.Topic, id.Partition)
+		d := cmp.Or(s.takePreference(image, id), s.chooseDirForNewReplica(image, isPlanned))
 		if d == assigned {
 			return d
 		}
@@ -231,8 +232,9 @@ func (s *Set) findDir(match func(*Dir) bool) *Dir {
 
 // chooseDirForNewReplica chooses the directory for a new replica, so that each gets replicas in proportion to its free
 // space: it picks the one that would have the most usable bytes per replica, counting the requested ones
-// and the new one. A directory in which planned copies would pause comes after the others. It returns nil until the free space of all has been measured.
-func (s *Set) chooseDirForNewReplica(image metadata.Image) (best *Dir) {
+// and the new one. For a planned move, a directory in which its copy would pause comes after the others.
+// It returns nil until the free space of all has been measured.
+func (s *Set) chooseDirForNewReplica(image metadata.Image, isPlanned bool) (best *Dir) {
 	var bestRank, bestShare int64
 	for d := range s.AcceptingReplicas {
 		if !d.Space.HasMeasurement() {
@@ -246,7 +248,7 @@ func (s *Set) chooseDirForNewReplica(image metadata.Image) (best *Dir) {
 		var rank int64
 		if d.Cordoned(image, s.self) { // it is chosen only if no other is online
 			rank, share = -2, 0
-		} else if !d.Space.AllowsCopy() {
+		} else if isPlanned && !d.Space.AllowsCopy() {
 			rank = -1
 		}
 		if best == nil || rank > bestRank || rank == bestRank && share > bestShare {

@@ -49,7 +49,7 @@ func TestOnlyASoleReplicaPrefersALongerLogElsewhere(t *testing.T) {
 	}
 }
 
-func TestNewReplicaAvoidsADirectoryThatPausesCopies(t *testing.T) {
+func TestOnlyAPlannedReplicaAvoidsADirectoryThatPausesCopies(t *testing.T) {
 	const totalBytes = 1000 << 20 // copies pause at a twentieth of it
 	measured := func(freeBytes int64) *Dir {
 		d := &Dir{}
@@ -58,10 +58,13 @@ func TestNewReplicaAvoidsADirectoryThatPausesCopies(t *testing.T) {
 	}
 	nearlyFull, fuller, crowded := measured(40<<20), measured(10<<20), measured(500<<20)
 	crowded.Replicas = 1000
-	if NewSet(1, []*Dir{nearlyFull, crowded}).chooseDirForNewReplica(metadata.Image{}) != crowded {
+	if NewSet(1, []*Dir{nearlyFull, crowded}).chooseDirForNewReplica(metadata.Image{}, true) != crowded {
 		t.Error("the directory with room is not chosen")
 	}
-	if NewSet(1, []*Dir{fuller, nearlyFull}).chooseDirForNewReplica(metadata.Image{}) != nearlyFull {
+	if NewSet(1, []*Dir{nearlyFull, crowded}).chooseDirForNewReplica(metadata.Image{}, false) != nearlyFull {
+		t.Error("the replica of a new topic is not placed by the space per replica")
+	}
+	if NewSet(1, []*Dir{fuller, nearlyFull}).chooseDirForNewReplica(metadata.Image{}, true) != nearlyFull {
 		t.Error("the fuller of two directories without room is chosen")
 	}
 }
