@@ -60,7 +60,7 @@ only if --count or --until-end is set, or if a broker rejects the login.
 
 The command warns and continues after a failed connection, a lost group session or commit, and, unless --until-end is set,
 a truncation of the log. It fails if its last commit does, or if a broker denies it access. A member of a consumer group
-also fails if it cannot join at first, or has not joined again when it ends.
+also fails if its first attempt to join does, or if it ends after a lost session without having joined again.
 
 With --last N, the command prints the last N records of each partition and exits, unless --follow is given.
 
