@@ -76,8 +76,10 @@ type Checker struct {
 	ordered    []*partition // in the order of their creation
 	sessions   map[sessionKey]*session
 	added      map[Key]bool // created after the group had subscribed to the topic
-	policies   map[metadata.TopicID]sourcePolicy
-	resets     []reset // the operator's requests to reset or delete offsets
+	// queueEverLimited is set once some default dead-letter topic may have had retention.bytes.
+	queueEverLimited bool
+	policies         map[metadata.TopicID]sourcePolicy
+	resets           []reset // the operator's requests to reset or delete offsets
 }
 
 // New returns a checker that has seen nothing.

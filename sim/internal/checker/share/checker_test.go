@@ -305,6 +305,7 @@ func TestChecks(t *testing.T) {
 		{"small record not copied", func(f *fixture) { f.rejectWithoutCopy("v") }, CheckLetterCopy, "a dead letter differs"},
 		{"no default copy", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded}, "") }, CheckLetterCopy, "a dead letter differs"},
 		{"no default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded, unbounded}, "") }, "", ""},
+		{"no default copy in a bounded queue", func(f *fixture) { f.QueueLimited(); f.rejectByDefault(nil, "") }, "", ""},
 		{"wrong default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded}, "w", jobHeader) }, CheckLetterCopy, "a dead letter differs"},
 		{"default copy of a compacted topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{compacted}, "v", jobHeader) }, CheckLetterPrivacy, "a default dead letter keeps"},
 		{"default copy before compaction", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded, compacted}, "v", jobHeader) }, "", ""},

@@ -42,7 +42,8 @@ func (c *Checker) DefaultLetterCommitted(group string, letter record.Record, has
 		if policy.alwaysCompacted && revealsRecord {
 			c.host.Violate(CheckLetterPrivacy, "a default dead letter keeps a record of a compacted topic: %q", described)
 		}
-		return hasAuthorizer || policy.everLimited && !revealsRecord || p.isCopiedBy(offset, letter, own)
+		mayLackCopy := policy.everLimited || c.queueEverLimited
+		return hasAuthorizer || mayLackCopy && !revealsRecord || p.isCopiedBy(offset, letter, own)
 	})
 }
 

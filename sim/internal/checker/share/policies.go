@@ -26,3 +26,6 @@ func (c *Checker) TopicConfigured(id metadata.TopicID, configs []metadata.Config
 		alwaysCompacted: isCompacted && (before.alwaysCompacted || !isKnown),
 	}
 }
+
+// QueueLimited records that a default dead-letter topic may be limited in size, in which case it gets no copies.
+func (c *Checker) QueueLimited() { c.queueEverLimited = true }
