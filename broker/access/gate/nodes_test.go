@@ -150,7 +150,11 @@ func TestPeerListenerLimitsClients(t *testing.T) {
 	// connections returns how many of a user's connections are served.
 	connections := func(user string, attempts int) (n int) {
 		for range attempts {
-			if _, err := loginAt(t, nodes[0].PeerAddr(), credential{mechanism: "PLAIN", user: user, secret: "p"}, n%2 == 1); err == nil {
+			conn, err := loginAt(t, nodes[0].PeerAddr(), credential{mechanism: "PLAIN", user: user, secret: "p"}, n%2 == 1)
+			if err == nil { // the response to the login may be sent just before the limit closes the connection
+				_, err = conn.exchange(&kmsg.ApiVersionsRequest{})
+			}
+			if err == nil {
 				n++
 			}
 		}
