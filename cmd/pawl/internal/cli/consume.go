@@ -56,7 +56,7 @@ func (cc consumeCommand) command(connFlags *connectionFlags) *cobra.Command {
 		Use: "consume TOPIC", Short: "Consume and print records", Args: Positional("TOPIC"),
 		Long: `Print records as they arrive, until interrupted, or until --count or --until-end is reached.
 With --timeout, the command also ends when no record arrives for that long. That is a failure
-only if --count or --until-end is set, or if a broker rejects the login.
+only if --count or --until-end is set, a broker rejects the login, or the group session is lost.
 
 The command warns and continues after a failed connection, a lost group session or commit, and, unless --until-end is set,
 a truncation of the log. It fails if its last commit does, or if a broker denies it access. A member of a consumer group
