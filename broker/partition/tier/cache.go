@@ -61,7 +61,7 @@ type entry struct {
 	err     error
 	retryAt clock.Instant
 
-	usedAt clock.Instant
+	loadedAt, usedAt clock.Instant
 	// consumed is set once a reader has moved on to the next chunk.
 	consumed bool
 	link     list.Link[entry]
@@ -97,14 +97,21 @@ func (c *cache) use(key cacheKey, now clock.Instant) *entry {
 	return e
 }
 
-// makeRoom evicts entries until bytes fit, and reports whether they do. It spares the entries that were used after
-// usedBefore and are not consumed. If the cache is too small for all readers, they thus take turns instead of evicting
-// each other's chunks.
-func (c *cache) makeRoom(bytes int64, usedBefore clock.Instant) bool {
+// A turn is how long an entry that is not consumed is safe from eviction. It ends when the entry has been unused for
+// idle, or cached for total. If the cache is too small for all readers, they thus take turns instead of evicting each
+// other's chunks.
+type turn struct{ idle, total time.Duration }
+
+func (t turn) ended(e *entry, now clock.Instant) bool {
+	return e.consumed || now.Sub(e.usedAt) >= t.idle || now.Sub(e.loadedAt) >= t.total
+}
+
+// makeRoom evicts entries whose turn has ended until bytes fit, and reports whether they do.
+func (c *cache) makeRoom(bytes int64, t turn, now clock.Instant) bool {
 	fits := func() bool { return c.bytes+bytes <= c.maxBytes || c.count < c.minEntries }
 	for e := c.loaded.Front(); e != nil && !fits(); {
 		next := e.link.Next()
-		if e.consumed || e.usedAt <= usedBefore {
+		if t.ended(e, now) {
 			c.remove(e)
 		}
 		e = next
@@ -126,7 +133,7 @@ func (c *cache) finish(e *entry, bytes int64, now clock.Instant) {
 	c.bytes += bytes - e.bytes
 	e.bytes = bytes
 	e.state = loaded
-	e.usedAt = now
+	e.loadedAt, e.usedAt = now, now
 	e.task = nil
 	c.loaded.PushBack(e, &e.link)
 }

@@ -10,6 +10,7 @@ package tier
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -26,12 +27,16 @@ const (
 	// maxLoads and maxQueuedLoads bound the tasks of a cache, and the entries that wait for one.
 	maxLoads       = 64
 	maxQueuedLoads = 1 << 14
-	// A chunk that its reader has not finished may be evicted for another reader once it has been unused for readerTurn,
-	// and for a prefetch once it has been unused for prefetchYield.
-	readerTurn    = time.Second
-	prefetchYield = 20 * time.Second
 	// abandonedAfter is when a queued load is dropped unless a reader asks for it again.
 	abandonedAfter = 10 * time.Second
+)
+
+var (
+	// readerTurn is how long another reader waits for the room of a chunk. It ends even while the chunk is in use, since
+	// a consumer may read one offset again and again.
+	readerTurn = turn{idle: time.Second, total: 5 * time.Second}
+	// prefetchTurn is the same for a prefetch, which never evicts a chunk that is in use.
+	prefetchTurn = turn{idle: 20 * time.Second, total: math.MaxInt64}
 )
 
 // A loadTask reads and verifies a part of an object. For a chunk, its output has the batches in Payload and their
@@ -196,8 +201,8 @@ func (r *Reader) load(task loadTask) (any, error) {
 // within one event see the same cache.
 func (r *Reader) startLoads() {
 	now := r.m.at.Now
-	retryIndexesAt := r.startQueued(&r.indexes, now)
-	retryChunksAt := r.startQueued(&r.chunks, now.Add(-readerTurn))
+	retryIndexesAt := r.startQueued(&r.indexes, turn{})
+	retryChunksAt := r.startQueued(&r.chunks, readerTurn)
 	r.startPrefetches(now)
 	nextExpiry := min(r.indexes.expire(now), r.chunks.expire(now))
 	r.wakeAt = min(retryIndexesAt, retryChunksAt, nextExpiry)
@@ -212,7 +217,7 @@ func (r *Reader) startPrefetches(now clock.Instant) {
 		if !idle || c.entries[e.key] != nil {
 			continue
 		}
-		if fits := c.makeRoom(e.bytes, now.Add(-prefetchYield)); fits {
+		if fits := c.makeRoom(e.bytes, prefetchTurn, now); fits {
 			assert.Reached("tier: chunk prefetched")
 			r.start(c, e)
 		}
@@ -221,8 +226,8 @@ func (r *Reader) startPrefetches(now clock.Instant) {
 }
 
 // startQueued starts the queued loads of a cache in order, and returns when to try again. To make room, it evicts
-// entries that their readers have finished, or have not used since evictUsedBefore.
-func (r *Reader) startQueued(c *cache, evictUsedBefore clock.Instant) clock.Instant {
+// entries whose turn has ended.
+func (r *Reader) startQueued(c *cache, t turn) clock.Instant {
 	now := r.m.at.Now
 	for ; len(c.queue) > 0 && c.loads < maxLoads; c.queue[0], c.queue = nil, c.queue[1:] {
 		e := c.queue[0]
@@ -235,9 +240,9 @@ func (r *Reader) startQueued(c *cache, evictUsedBefore clock.Instant) clock.Inst
 			assert.Reached("tier: read waits for the quota")
 			return at
 		}
-		if !c.makeRoom(e.bytes, evictUsedBefore) {
+		if !c.makeRoom(e.bytes, t, now) {
 			assert.Reached("tier: read waits for room in the cache")
-			return now.Add(readerTurn / 4)
+			return now.Add(readerTurn.idle / 4)
 		}
 		r.start(c, e)
 	}

@@ -198,6 +198,32 @@ func TestReadersTakeTurnsInASmallCache(t *testing.T) {
 	}
 }
 
+// A consumer that fails on a record reads its offset again and again.
+func TestAReaderThatMakesNoProgressEndsItsTurn(t *testing.T) {
+	h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
+	h.append(50)
+	h.settle()
+	h.read(0)
+	start := h.now
+	served := func(offset record.Offset) bool {
+		_, err := h.manager.Reader.Read(h.remote(), offset, 50, false, h.now)
+		return err == nil
+	}
+	for {
+		served(0)
+		if served(20) {
+			break
+		}
+		if h.now.Sub(start) > 10*time.Second {
+			t.Fatal("the second reader still waits")
+		}
+		h.advance(100 * time.Millisecond)
+	}
+	if waited := h.now.Sub(start); waited < readerTurn.total {
+		t.Errorf("a chunk in use was evicted after %v", waited)
+	}
+}
+
 func TestSequentialReaderWaitsOnlyOnce(t *testing.T) {
 	h := newHarness(t, metadata.Config{Name: "pawl.remote.manifest.objects", Value: "64"})
 	h.append(50)
