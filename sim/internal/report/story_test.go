@@ -10,6 +10,7 @@ import (
 
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/sim/internal/timeline"
+	"github.com/pawlbroker/pawl/storage"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the expected text")
@@ -121,6 +122,15 @@ func TestAShortenedHistorySaysSoAndEveryFaultIsListed(t *testing.T) {
 		t.Errorf("%q has %d lines, want 100", faults.Title, len(faults.Lines))
 	}
 	if got, want := faults.Lines[0].Text, "isolate n2: n1→n2 blocked"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLogOfATieredReplicaBeginsBeforeItsEpochs(t *testing.T) {
+	r := timeline.Replica{LogEnd: 145, OnDisk: 145}
+	r.SetEpochs([]storage.EpochStart{{Epoch: 0, Start: 36}, {Epoch: 1, Start: 122}})
+	s := story{record: followedRecord{offset: -1}}
+	if got, want := s.describeLog(r), "log 0–35 36–121:e0 122–144:e1"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

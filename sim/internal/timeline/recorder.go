@@ -247,8 +247,7 @@ func (c *Recorder) Stepped(i int, node NodeView) {
 			Partition: c.partitionOf(status.Topic, status.Log.Partition), Leads: status.Leads, Epoch: int64(status.LeaderEpoch),
 			LogStart: int64(status.LogStart), HighWatermark: int64(status.HighWatermark), OnDisk: int64(status.OnDisk), LogEnd: int64(status.LogEnd),
 		}
-		epochs := status.Epochs[max(0, len(status.Epochs)-len(r.LastEpochs)):]
-		copy(r.LastEpochs[len(r.LastEpochs)-len(epochs):], epochs)
+		r.SetEpochs(status.Epochs)
 		if status.Corruption != nil {
 			r.Corruption = status.Corruption.Error()
 		}

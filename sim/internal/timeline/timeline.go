@@ -10,6 +10,7 @@ package timeline
 import (
 	"github.com/pawlbroker/pawl/broker/clock"
 	"github.com/pawlbroker/pawl/storage"
+	"github.com/pawlbroker/pawl/storage/record"
 )
 
 // Timeline is the timeline of one run. Entries refer to each other by their indexes in these
@@ -131,12 +132,23 @@ type Replica struct {
 	LogEnd        int64  `json:"logEnd"`
 	Corruption    string `json:"damage,omitempty"` // the error that took the log offline
 	Cause         Cause  `json:"cause,omitempty"`
-	// LastEpochs ends with the log's latest leader epochs. Unused entries are zero.
+	// LastEpochs ends with the log's latest leader epochs. Unused entries have no epoch.
 	LastEpochs [4]storage.EpochStart `json:"-"`
 	// For the metadata log, Vote is the id of the node that got the vote of this term, or 0, and LastIndex
 	// the index of the last Raft entry.
 	Vote      int   `json:"-"`
 	LastIndex int64 `json:"-"`
+}
+
+// SetEpochs fills LastEpochs from all epochs of the log. Those of a tiered replica may begin after LogStart.
+func (r *Replica) SetEpochs(epochs []storage.EpochStart) {
+	skipped := len(epochs) - len(r.LastEpochs)
+	for i := range r.LastEpochs {
+		r.LastEpochs[i] = storage.EpochStart{Epoch: record.NoEpoch}
+		if skipped+i >= 0 {
+			r.LastEpochs[i] = epochs[skipped+i]
+		}
+	}
 }
 
 // Disk is a node's disk usage in bytes from At on. Pending bytes are only in the page
