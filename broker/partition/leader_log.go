@@ -11,6 +11,8 @@ type LeaderLog struct {
 	Start, HighWatermark, LastStable record.Offset
 	View                             storage.View
 	Aborted                          storage.AbortIndex
+	// LacksRoom means that the log's disk has no space to spare for writes that no user has asked for.
+	LacksRoom bool
 }
 
 // LeaderLog returns the log of a partition that this broker leads in the given leader epoch. Like ReadLocal, it does
@@ -30,5 +32,6 @@ func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog
 		LastStable:    p.LastStable(),
 		View:          p.View,
 		Aborted:       p.Producers.Aborted(),
+		LacksRoom:     t.catalog.SpaceOf(p).LacksRoom(),
 	}, nil
 }

@@ -112,6 +112,11 @@ func (m *Monitor) AllowsWrite(essential bool) bool {
 // AllowsCopy reports whether a planned move may copy existing records.
 func (m *Monitor) AllowsCopy() bool { return !PausesCopies(m.total, m.estimatedFree()-m.Reserve()) }
 
+// LacksRoom reports whether the disk was measured to have no more than RoomForWrites left.
+func (m *Monitor) LacksRoom() bool {
+	return m.total > 0 && m.free-m.Reserve() <= RoomForWrites(m.total)
+}
+
 func (m *Monitor) estimatedFree() int64 { return m.free - (m.submittedBytes - m.accountedBytes) }
 
 // WriteSubmitted counts a write that was submitted.

@@ -36,3 +36,17 @@ func TestWritesCountUntilTheyAreMeasured(t *testing.T) {
 		t.Error("a measured write was counted twice")
 	}
 }
+
+func TestLacksRoom(t *testing.T) {
+	for _, c := range []struct {
+		total, free int64
+		want        bool
+	}{{0, 0, false}, {1000, 151, false}, {1000, 150, true}, {1 << 40, 5 << 30, false}, {1 << 40, 4 << 30, true}} {
+		var m Monitor
+		m.Configure(50, 0)
+		m.EndMeasurement(c.total, c.free)
+		if got := m.LacksRoom(); got != c.want {
+			t.Errorf("with %d of %d bytes free, LacksRoom is %t", c.free, c.total, got)
+		}
+	}
+}

@@ -34,6 +34,7 @@ type testHost struct {
 	image      metadata.Image
 	holder     *job.Holder
 	view       storage.View
+	lacksRoom  bool
 	now        clock.Instant
 	epochs     map[string]int32 // the next session epoch, by member
 	reconnects uint64
@@ -66,7 +67,7 @@ func newTestHost(tb testing.TB, partitions int32, batches int) *testHost {
 	}
 	h.view = job.Run(h.holder, []job.Job{job.Recover{}, job.Append{Write: write}})[1].View
 	h.m = New(Config{Self: 1, FetchMaxBytes: 1 << 20, LeaderLog: func(storage.LogID, record.LeaderEpoch) (partition.LeaderLog, error) {
-		return partition.LeaderLog{HighWatermark: h.view.End(), LastStable: h.view.End(), View: h.view}, nil
+		return partition.LeaderLog{HighWatermark: h.view.End(), LastStable: h.view.End(), View: h.view, LacksRoom: h.lacksRoom}, nil
 	}})
 	h.m.Start(h.image, metadata.BrokerConfig{})
 	h.m.SetLeaseEnd(clock.Never)

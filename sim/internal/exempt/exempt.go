@@ -53,6 +53,9 @@ const (
 	// saved no high watermark, or if the partition may lose committed records. In a sequence or a power cut, the
 	// partition's situation must allow that repair too.
 	LateReplica Name = "late-replica"
+	// LittleRoom says that a node has measured no more than a tenth of its disk, or 4 GiB, above the disk reserve. Default
+	// dead letters may then lack their copies.
+	LittleRoom Name = "little-room"
 	// LowSpace says that a node has measured less free space than twice the disk reserve. The leaders of its partitions
 	// may then delete parts of segments, and uploaded segments early.
 	LowSpace Name = "low-space"
@@ -73,7 +76,7 @@ func Names() []Name {
 	return []Name{
 		AlteredFiles, ClockDrift, CorruptFile, CorruptHeader, CorruptResponse,
 		DelayCorruptFetch, DelayStoreFault, DelayStoreLimits,
-		FailedDisk, LastCopyLost, LateReplica, LowSpace, ProducerExpiry, ReadError, ReplacedDisk, TrashEviction,
+		FailedDisk, LastCopyLost, LateReplica, LittleRoom, LowSpace, ProducerExpiry, ReadError, ReplacedDisk, TrashEviction,
 	}
 }
 

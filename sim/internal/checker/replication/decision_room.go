@@ -13,10 +13,12 @@ import (
 // has its rules for the controller.
 const CheckYields = "automatic work yields to users"
 
-// lacksRoomForCopies reports whether a measurement leaves at most half of the room for new records, which is a tenth of
-// the disk, but at most 4 GiB.
+// roomForNewRecords is the space above the reserve that automatic work leaves free.
+func roomForNewRecords(measured job.Result) int64 { return min(measured.Space.Total/10, 4<<30) }
+
+// lacksRoomForCopies reports whether a measurement leaves at most half of the room for new records.
 func lacksRoomForCopies(measured job.Result, reserveBytes int64) bool {
-	return measured.Space.Total > 0 && measured.Space.Free-reserveBytes <= min(measured.Space.Total/10, 4<<30)/2
+	return measured.Space.Total > 0 && measured.Space.Free-reserveBytes <= roomForNewRecords(measured)/2
 }
 
 // checkPlannedCopy checks a follower's append at an offset. No commit waits for a new replica that lacks committed records.

@@ -130,6 +130,9 @@ func (c *faultTracker) noteSpace(node *nodeState, result job.Result) {
 	journalIsFull := result.JournalSpace.Free < min(c.Host.ReserveBytes, result.JournalSpace.Total/10)
 	node.dirs[result.Dir].belowReserve = journalIsFull || result.Space.Total > 0 && result.Space.Free < c.Host.ReserveBytes
 	node.dirs[result.Dir].lacksRoom = lacksRoomForCopies(result, c.Host.ReserveBytes)
+	if result.Space.Total > 0 && result.Space.Free-c.Host.ReserveBytes-reserveChangeBytes <= roomForNewRecords(result) {
+		c.Exempt.Grant(exempt.LittleRoom, exempt.Node(node.id))
+	}
 	isLow := result.Space.Total > 0 && result.Space.Free/2 < c.Host.ReserveBytes+reserveChangeBytes
 	if isLow {
 		c.Exempt.Grant(exempt.LowSpace, exempt.Node(node.id))

@@ -52,6 +52,8 @@ type Host struct {
 	Topic func(metadata.TopicID) (name string, exists bool)
 	// MayBeCorrupt reports whether a fault may have changed the bytes that a node sends.
 	MayBeCorrupt func() bool
+	// MayLackRoom reports whether some disk has had too little room for default copies.
+	MayLackRoom func() bool
 	// MayBeRemote reports whether some replica may have a record only in the object store.
 	MayBeRemote func(topic string, partition int32, offset record.Offset) bool
 	Violate     func(check, format string, args ...any)

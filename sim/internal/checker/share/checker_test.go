@@ -25,11 +25,12 @@ const lockDuration = time.Second
 // records at offsets 0 to 2, and an aborted one at offset 3, each in its own batch. The delivery limit is 2.
 type fixture struct {
 	*Checker
-	log      *cleanup.Log
-	batches  []record.Batch
-	node     NodeStatus
-	stored   Snapshot
-	violated string
+	log       *cleanup.Log
+	batches   []record.Batch
+	node      NodeStatus
+	stored    Snapshot
+	violated  string
+	lacksRoom bool
 }
 
 func newFixture() *fixture {
@@ -38,6 +39,7 @@ func newFixture() *fixture {
 		Log:          func(storage.LogID) *cleanup.Log { return f.log },
 		Topic:        func(metadata.TopicID) (string, bool) { return "jobs", true },
 		MayBeCorrupt: func() bool { return false },
+		MayLackRoom:  func() bool { return f.lacksRoom },
 		MayBeRemote:  func(string, int32, record.Offset) bool { return false },
 		Violate: func(check, format string, args ...any) {
 			f.violated = cmp.Or(f.violated, check+": "+fmt.Sprintf(format, args...))
@@ -306,6 +308,8 @@ func TestChecks(t *testing.T) {
 		{"no default copy", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded}, "") }, CheckLetterCopy, "a dead letter differs"},
 		{"no default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded, unbounded}, "") }, "", ""},
 		{"no default copy in a bounded queue", func(f *fixture) { f.QueueLimited(); f.rejectByDefault(nil, "") }, "", ""},
+		{"no default copy without room", func(f *fixture) { f.lacksRoom = true; f.rejectByDefault(nil, "") }, "", ""},
+		{"wrong default copy without room", func(f *fixture) { f.lacksRoom = true; f.rejectByDefault(nil, "w", jobHeader) }, CheckLetterCopy, "a dead letter differs"},
 		{"wrong default copy of a bounded topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{bounded}, "w", jobHeader) }, CheckLetterCopy, "a dead letter differs"},
 		{"default copy of a compacted topic", func(f *fixture) { f.rejectByDefault([]metadata.Config{compacted}, "v", jobHeader) }, CheckLetterPrivacy, "a default dead letter keeps"},
 		{"default copy before compaction", func(f *fixture) { f.rejectByDefault([]metadata.Config{unbounded, compacted}, "v", jobHeader) }, "", ""},

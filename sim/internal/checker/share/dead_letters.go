@@ -43,7 +43,10 @@ func (c *Checker) DefaultLetterCommitted(group string, letter record.Record, has
 			c.host.Violate(CheckLetterPrivacy, "a default dead letter keeps a record of a compacted topic: %q", described)
 		}
 		mayLackCopy := policy.everLimited || c.queueEverLimited
-		return hasAuthorizer || mayLackCopy && !revealsRecord || p.isCopiedBy(offset, letter, own)
+		if hasAuthorizer || mayLackCopy && !revealsRecord || p.isCopiedBy(offset, letter, own) {
+			return true
+		}
+		return !revealsRecord && c.host.MayLackRoom()
 	})
 }
 
