@@ -1,11 +1,11 @@
 package script
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/pawlbroker/pawl/broker/kclient"
 	"github.com/pawlbroker/pawl/broker/metadata"
 	"github.com/pawlbroker/pawl/linearizability/history"
 	"github.com/pawlbroker/pawl/sim/internal/checker/share"
@@ -74,16 +74,21 @@ func (e *env) configureLetterTopic(name, value string) {
 }
 
 // passWaitingLetters has a worker reject some of many jobs beside an obstacle. It must get all the others, each until it
-// has accepted or rejected it, and the group's start offset must wait for the dead letters.
+// has accepted or rejected it, and the group's start offset must wait for the dead letters. Those are copies of the jobs,
+// unless the jobs' disk has little room.
 func passWaitingLetters(e *env) {
 	locks := 2 + e.rng.Int64N(6)
-	e.config.Cleanup.ReserveBytes = 256 << 10
+	e.config.Cleanup.ReserveBytes = 16 << 20
 	e.boot(2, 1, cluster.Setting("offsets.topic.num.partitions", 1), cluster.Setting("share.coordinator.state.topic.num.partitions", 1),
 		cluster.Setting("offsets.topic.replication.factor", 1), cluster.Setting("share.coordinator.state.topic.replication.factor", 1),
 		cluster.Setting("group.share.min.partition.max.record.locks", 1), cluster.Setting("group.share.partition.max.record.locks", locks))
+	e.configure(allBrokers, "compression.type", "uncompressed") // so that checkLetters finds the keys
 	e.create(topic, 1, 1)
 	w := &queueWorker{env: e, member: "share-member-0000001AA"}
 	w.prepare()
+	if e.oneIn(3) {
+		w.takeRoom()
+	}
 	remove := pick(e.rng, letterObstacles...)(e)
 	for range 1 + e.rng.IntN(2) {
 		w.finishJobs(3 * locks)
@@ -102,10 +107,11 @@ func passWaitingLetters(e *env) {
 // queueWorker is the only worker of a share group, with its model of the jobs.
 type queueWorker struct {
 	*env
-	member   string
-	epoch    int32 // of its session
-	produced int64
-	rejected []int64
+	member    string
+	epoch     int32 // of its session
+	produced  int64
+	rejected  []int64
+	lacksRoom bool
 }
 
 // prepare lets the group start at the first job. Its state is on node 1, which has no obstacle.
@@ -126,13 +132,22 @@ func (w *queueWorker) prepare() {
 	}}})
 }
 
+// takeRoom leaves the jobs' disk less than a tenth of its size above the reserve.
+func (w *queueWorker) takeRoom() {
+	m := w.Machine(1)
+	m.Disk.SetCapacity(m.Disk.Used() + w.config.Cleanup.ReserveBytes*21/20)
+	w.await("the disk is measured", func() bool { return m.Node.Table().Disk().TotalBytes > 0 })
+	w.lacksRoom = true
+}
+
 // restartLeader does not wait for the cluster to settle, since a full node may store no metadata.
 func (w *queueWorker) restartLeader() {
 	w.stop(1)
 	w.start(1)
 	m := w.Machine(1)
 	w.await("the node leads again", func() bool { return m.Node != nil && m.Serving() && w.replica(1).Leads })
-	w.startOffset() // waits for the coordinators
+	w.conns = w.connect() // a reset of the old ones may still be on its way
+	w.startOffset()       // waits for the coordinators
 	w.epoch = 0
 }
 
@@ -203,8 +218,12 @@ func (w *queueWorker) checkLetters() {
 		}
 		var records int64
 		for p := range w.image().Partitions(t.ID) {
-			req := kafka.ListOffsetsRequest(history.Partition{Topic: t.Name, Index: p.Index}, kclient.Latest, -1)
-			records += w.request(p.Leader, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset
+			req := kafka.FetchRequest(history.Partition{Topic: t.Name, Index: p.Index}, 0, 1<<20)
+			fetched := kafka.FetchedPartition(w.request(p.Leader, req))
+			records += fetched.HighWatermark
+			if fetched.HighWatermark > 0 {
+				w.requireEqual("the dead letters have their jobs' keys", bytes.Contains(fetched.RecordBatches, []byte("key")), !w.lacksRoom)
+			}
 		}
 		isMarked := slices.Contains(t.Configs, metadata.Config{Name: sharegroup.DeadLetterEnable, Value: "true"})
 		w.require(isMarked || records == 0, "topic %s has %d dead letters, but not the setting for them", t.Name, records)
