@@ -61,7 +61,10 @@ type entry struct {
 	err     error
 	retryAt clock.Instant
 
-	loadedAt, usedAt clock.Instant
+	usedAt clock.Instant
+	// furthest is the highest offset at which a chunk was read. advancedAt is when that rose, or the load ended.
+	furthest   record.Offset
+	advancedAt clock.Instant
 	// consumed is set once a reader has moved on to the next chunk.
 	consumed bool
 	link     list.Link[entry]
@@ -98,12 +101,12 @@ func (c *cache) use(key cacheKey, now clock.Instant) *entry {
 }
 
 // A turn is how long an entry that is not consumed is safe from eviction. It ends when the entry has been unused for
-// idle, or cached for total. If the cache is too small for all readers, they thus take turns instead of evicting each
-// other's chunks.
-type turn struct{ idle, total time.Duration }
+// idle, or no reader has advanced in it for stalled. If the cache is too small for all readers, they thus take turns
+// instead of evicting each other's chunks.
+type turn struct{ idle, stalled time.Duration }
 
 func (t turn) ended(e *entry, now clock.Instant) bool {
-	return e.consumed || now.Sub(e.usedAt) >= t.idle || now.Sub(e.loadedAt) >= t.total
+	return e.consumed || now.Sub(e.usedAt) >= t.idle || now.Sub(e.advancedAt) >= t.stalled
 }
 
 // makeRoom evicts entries whose turn has ended until bytes fit, and reports whether they do.
@@ -133,7 +136,7 @@ func (c *cache) finish(e *entry, bytes int64, now clock.Instant) {
 	c.bytes += bytes - e.bytes
 	e.bytes = bytes
 	e.state = loaded
-	e.loadedAt, e.usedAt = now, now
+	e.usedAt, e.advancedAt = now, now
 	e.task = nil
 	c.loaded.PushBack(e, &e.link)
 }

@@ -32,11 +32,11 @@ const (
 )
 
 var (
-	// readerTurn is how long another reader waits for the room of a chunk. It ends even while the chunk is in use, since
+	// readerTurn says when another reader gets the room of a chunk. It may end while the chunk is in use, since
 	// a consumer may read one offset again and again.
-	readerTurn = turn{idle: time.Second, total: 5 * time.Second}
+	readerTurn = turn{idle: time.Second, stalled: 5 * time.Second}
 	// prefetchTurn is the same for a prefetch, which never evicts a chunk that is in use.
-	prefetchTurn = turn{idle: 20 * time.Second, total: math.MaxInt64}
+	prefetchTurn = turn{idle: 20 * time.Second, stalled: math.MaxInt64}
 )
 
 // A loadTask reads and verifies a part of an object. For a chunk, its output has the batches in Payload and their

@@ -169,10 +169,14 @@ func (r *Reader) Read(log *metadata.RemoteLog, offset, limit record.Offset, skip
 		return Source{}, err
 	}
 	s, err := r.source(log, p)
-	if err == nil {
-		r.prefetch(log, p.chunk.Next, limit)
+	if err != nil {
+		return Source{}, err
 	}
-	return s, err
+	if e := r.chunks.entries[chunkKey(log, p.chunk.Next)]; offset > e.furthest {
+		e.furthest, e.advancedAt = offset, now
+	}
+	r.prefetch(log, p.chunk.Next, limit)
+	return s, nil
 }
 
 func (r *Reader) prefetch(log *metadata.RemoteLog, from, limit record.Offset) {

@@ -198,29 +198,29 @@ func TestReadersTakeTurnsInASmallCache(t *testing.T) {
 	}
 }
 
-// A consumer that fails on a record reads its offset again and again.
-func TestAReaderThatMakesNoProgressEndsItsTurn(t *testing.T) {
-	h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
-	h.append(50)
-	h.settle()
-	h.read(0)
-	start := h.now
-	served := func(offset record.Offset) bool {
-		_, err := h.manager.Reader.Read(h.remote(), offset, 50, false, h.now)
-		return err == nil
-	}
-	for {
-		served(0)
-		if served(20) {
-			break
+// A consumer that fails on a record reads its offset again and again. A slow one moves on now and then.
+func TestAReadersTurnEndsWhenItStalls(t *testing.T) {
+	const advancesAfter = 3 * time.Second
+	for lastOffset, want := range []time.Duration{readerTurn.stalled, advancesAfter + readerTurn.stalled} {
+		h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
+		h.append(50)
+		h.settle()
+		h.read(0)
+		start := h.now
+		served := func(offset record.Offset) bool {
+			_, err := h.manager.Reader.Read(h.remote(), offset, 50, false, h.now)
+			return err == nil
 		}
-		if h.now.Sub(start) > 10*time.Second {
-			t.Fatal("the second reader still waits")
+		for h.now.Sub(start) < time.Minute {
+			served(record.Offset(min(lastOffset, int(h.now.Sub(start)/advancesAfter))))
+			if served(20) {
+				break
+			}
+			h.advance(100 * time.Millisecond)
 		}
-		h.advance(100 * time.Millisecond)
-	}
-	if waited := h.now.Sub(start); waited < readerTurn.total {
-		t.Errorf("a chunk in use was evicted after %v", waited)
+		if waited := h.now.Sub(start); waited < want || waited > want+time.Second {
+			t.Errorf("beside a reader that stalls at offset %d, another waited for %v, want %v", lastOffset, waited, want)
+		}
 	}
 }
 
