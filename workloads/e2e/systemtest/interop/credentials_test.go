@@ -152,7 +152,10 @@ func (a *authority) franzOptions(l login) []kgo.Opt {
 
 // pawlCommand returns a function that runs a client command, which must succeed.
 func pawlCommand(t *testing.T, addr string, properties []string) func(stdin, args string) string {
-	env := []string{"PAWL_BROKERS=" + addr, "PAWL_COMMAND_CONFIG=" + writeProperties(t, properties...)}
+	env := []string{"PAWL_COMMAND_CONFIG=" + writeProperties(t, properties...)}
+	if addr != "" { // otherwise the properties name the brokers
+		env = append(env, "PAWL_BROKERS="+addr)
+	}
 	return func(stdin, args string) string {
 		t.Helper()
 		return command{env: env, stdin: stdin, args: append([]string{binary}, strings.Fields(args)...)}.output(t)

@@ -46,14 +46,15 @@ func TestTransactionTools(t *testing.T) {
 	expect(pawl("txn list --state Ongoing"), `billing Ongoing .* shipping Ongoing`)
 	expect(pawl("txn describe billing"), `state Ongoing .* orders/0 partition orders/1`)
 	expect(pawl("txn find-hanging"), `^no hanging`)
-	expect(pawl("consume orders --until-end"), `^$`)
+	const onlyNotes = `^(note: topic orders: offsets \d-\d of partition \d are left out, [^;]*; see pawl txn list ?){2}$`
+	expect(pawl("consume orders --until-end"), onlyNotes)
 	expect(pawl("consume orders --until-end --partition 0 --isolation read_uncommitted"), `^a b$`)
 
 	kafka("abort --topic orders --partition 0 --start-offset 0")
 	if logs := c.ReadCommitted(txnTopic); logs[0].End != 1 || logs[1].End != 0 {
 		t.Errorf("the last stable offsets are %d and %d, want 1 and 0", logs[0].End, logs[1].End)
 	}
-	expect(pawl("consume orders --until-end"), `^$`)
+	expect(pawl("consume orders --until-end"), onlyNotes)
 	kafka("forceTerminateTransaction --transactionalId billing")
 	pawl("txn abort shipping")
 	for _, producer := range []*kgo.Client{billing, shipping} {
