@@ -1,6 +1,9 @@
 package partition
 
 import (
+	"slices"
+
+	"github.com/pawlbroker/pawl/broker/partition/internal/local"
 	"github.com/pawlbroker/pawl/broker/partition/replica"
 	"github.com/pawlbroker/pawl/storage"
 	"github.com/pawlbroker/pawl/storage/record"
@@ -11,7 +14,7 @@ type LeaderLog struct {
 	Start, HighWatermark, LastStable record.Offset
 	View                             storage.View
 	Aborted                          storage.AbortIndex
-	// LacksRoom means that the log's disk has no space to spare for writes that no user has asked for.
+	// LacksRoom means that one of the broker's disks has no space to spare for writes that no user has asked for.
 	LacksRoom bool
 }
 
@@ -32,6 +35,8 @@ func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog
 		LastStable:    p.LastStable(),
 		View:          p.View,
 		Aborted:       p.Producers.Aborted(),
-		LacksRoom:     t.catalog.SpaceOf(p).LacksRoom(),
+		LacksRoom:     slices.ContainsFunc(t.catalog.Dirs, lacksRoom),
 	}, nil
 }
+
+func lacksRoom(d *local.Directory) bool { return d.Online() && !d.MetadataOnly && d.Space.LacksRoom() }
