@@ -14,7 +14,7 @@ type LeaderLog struct {
 	Start, HighWatermark, LastStable record.Offset
 	View                             storage.View
 	Aborted                          storage.AbortIndex
-	// LacksRoom means that one of the broker's disks has no space to spare for writes that no user has asked for.
+	// LacksRoom means that a disk with replicas of this broker has no space to spare for writes that no user has asked for.
 	LacksRoom bool
 }
 
@@ -39,4 +39,4 @@ func (t *Table) LeaderLog(id storage.LogID, epoch record.LeaderEpoch) (LeaderLog
 	}, nil
 }
 
-func lacksRoom(d *local.Directory) bool { return d.Online() && !d.MetadataOnly && d.Space.LacksRoom() }
+func lacksRoom(d *local.Directory) bool { return d.Online() && d.Replicas > 0 && d.Space.LacksRoom() }
