@@ -33,8 +33,9 @@ const (
 
 var (
 	// readerTurn says when another reader gets the room of a chunk. It may end while the chunk is in use, since
-	// a consumer may read one offset again and again.
-	readerTurn = turn{idle: time.Second, stalled: 5 * time.Second}
+	// a consumer may read one offset again and again. That limit is long, because a healthy consumer of many partitions
+	// advances in each only once a round.
+	readerTurn = turn{idle: time.Second, stalled: 30 * time.Second}
 	// prefetchTurn is the same for a prefetch, which never evicts a chunk that is in use.
 	prefetchTurn = turn{idle: 20 * time.Second, stalled: math.MaxInt64}
 )
