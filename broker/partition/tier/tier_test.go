@@ -200,7 +200,7 @@ func TestReadersTakeTurnsInASmallCache(t *testing.T) {
 
 // A consumer that fails on a record reads its offset again and again. A slow one moves on now and then.
 func TestAReadersTurnEndsWhenItStalls(t *testing.T) {
-	const advancesAfter = 3 * time.Second
+	const advancesAfter = 20 * time.Second // one round of a consumer of many partitions
 	for lastOffset, want := range []time.Duration{readerTurn.stalled, advancesAfter + readerTurn.stalled} {
 		h := newHarness(t, metadata.Config{Name: "pawl.remote.cache.bytes", Value: "1"})
 		h.append(50)
