@@ -139,11 +139,12 @@ func (s *server) currentState() *nodeState {
 // maxMessageBytes is the longest line of the input.
 const maxMessageBytes = 64 << 20
 
-// read dispatches input lines until EOF. A restarted node can receive
-// requests before its init message, and drops them.
+// read dispatches input lines until EOF. It drops the requests that were sent before the init message, because
+// their clients may have left. A restarted node can receive those both before and after that message.
 func (s *server) read(in io.Reader, library io.Writer) error {
 	limited := &io.LimitedReader{R: in}
 	r := bufio.NewReader(limited)
+	var initID int64
 	for {
 		limited.N = maxMessageBytes - int64(r.Buffered())
 		line, err := r.ReadBytes('\n')
@@ -155,15 +156,22 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 		case err != nil:
 			return err
 		}
-		var m jepsen.Message
+		var envelope struct {
+			jepsen.Message
+			ID int64 `json:"id"` // Maelstrom numbers all messages in the order in which they are sent
+		}
 		var header protocol.Header
-		if err := json.Unmarshal(line, &m); err != nil {
+		if err := json.Unmarshal(line, &envelope); err != nil {
 			return fmt.Errorf("malformed message: %w", err)
 		}
+		m := envelope.Message
 		if err := json.Unmarshal(m.Body, &header); err != nil {
 			return fmt.Errorf("malformed message body: %w", err)
 		}
 		state := s.currentState()
+		if state == nil && header.Type == protocol.Init {
+			initID = envelope.ID
+		}
 		execute := handlers[header.Type]
 		switch {
 		case state == nil && header.Type != protocol.Init, header.InReplyTo > 0: // drop responses, and requests before init
@@ -178,6 +186,7 @@ func (s *server) read(in io.Reader, library io.Writer) error {
 			for _, message := range batch.Messages {
 				state.broker.receive(m.Src, message)
 			}
+		case envelope.ID < initID: // sent while the node was down
 		case execute == nil && header.Type != protocol.Init:
 			s.replyError(m, protocol.NotSupported, fmt.Errorf("unknown request type %q", header.Type))
 		case len(line) > maxLineBytes && header.Type == protocol.Init:

@@ -90,6 +90,24 @@ func TestRequestBeforeInitIsDropped(t *testing.T) {
 	})
 }
 
+// After init, Maelstrom gives a restarted node the messages that were sent while it was down. Their
+// clients may have left, and a response to one of those would mute the node.
+func TestRequestOlderThanInitIsDropped(t *testing.T) {
+	withNode(t, func(in io.Writer, lines <-chan string) {
+		fmt.Fprintln(in, `{"id":50,"src":"c9","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}`)
+		expect(t, lines, "c9", new(protocol.Header))
+		fmt.Fprintln(in, `{"id":48,"src":"c1","dest":"n0","body":{"type":"send","key":"7","msg":3,"msg_id":1}}`)
+		fmt.Fprintln(in, `{"id":49,"src":"c2","dest":"n0","body":{"type":"txn","msg_id":1}}`)
+		time.Sleep(replyDeadline) // virtual
+		fmt.Fprintln(in, `{"id":51,"src":"c3","dest":"n0","body":{"type":"send","key":"7","msg":4,"msg_id":1}}`)
+		var sent protocol.SendResponse
+		expect(t, lines, "c3", &sent)
+		if sent.Offset != 0 {
+			t.Errorf("the new send has offset %d, so the old one was executed", sent.Offset)
+		}
+	})
+}
+
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	for _, c := range []struct {
 		name, body string
