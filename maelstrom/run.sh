@@ -40,7 +40,10 @@ done
 # Kills and pauses may hit every node at once, so these runs need no particular availability.
 if [[ $("$launcher" test --help 2>&1) == *\`kill\`* ]]; then
 	run --node-count 3 --concurrency 2n --rate 100 --nemesis kill --nemesis-interval 5
-	run --node-count 5 --concurrency 2n --rate 100 --nemesis kill,pause,partition --nemesis-interval 10
+	# Kills and pauses share one schedule. Together they can leave all nodes down for a whole run, which is then invalid.
+	for fault in kill pause; do
+		run --node-count 5 --concurrency 2n --rate 100 --nemesis $fault,partition --nemesis-interval 5
+	done
 else
 	echo "This Maelstrom cannot kill or pause nodes, so only partitions were tested."
 fi

@@ -38,7 +38,7 @@ exit "$STATUS"
 		{"LOG=", 1, "the log has errors"},
 		{"STATUS=255", 255, "Running Jepsen's Maelstrom"},
 		{"HELP=Options are `partition`", 0, "only partitions were tested"},
-		{"HELP=Options are `partition`; `kill`; and `pause`", 0, "--nemesis kill,pause,partition "},
+		{"HELP=Options are `partition`; `kill`; and `pause`", 0, "--nemesis pause,partition "},
 		{"TIME=90s", 0, "--time-limit 90 "},
 		{"TIME=2m", 2, "a number of seconds"},
 		{"MAELSTROM=" + dir, 2, "not an executable file"},
